@@ -281,7 +281,6 @@ static void session_room(void *ud)
 static void session_free(struct session *self)
 {
     self->is_dead = true;
-    errands_session_closed(self);
     partitions_close(self);
     /* Messages that the client held count as failed, unless it leaves because this frontd is
      * draining or has sent it away. */
@@ -388,7 +387,6 @@ static struct session *session_make(struct frontd *frontd, const struct limits_a
     /* This text is only for people. If it is too long, leave it empty. */
     (void) str_copy(self->address_text, sizeof(self->address_text), span_of(address_text));
     list_init(&self->requests);
-    list_init(&self->errands);
     list_init(&self->channels);
     list_init(&self->subscriptions);
     list_init(&self->asked);

@@ -68,17 +68,6 @@ bool session_is_idle(const struct session *self)
 
 /* --- answers --- */
 
-/* Returns true if the answer is not for the client. */
-static bool is_caught(struct session *self, uint64_t corr, uint32_t field, struct span body)
-{
-    struct session_catcher *catcher =
-        self->catchers != NULL && corr != 0 ? hash64_get(self->catchers, corr) : NULL;
-    if (catcher != NULL) {
-        catcher->take(catcher, field, body);
-    }
-    return catcher != NULL;
-}
-
 static bool is_tapped(struct session *self, const struct frame_view *frame,
                       const struct slice *batch)
 {
@@ -102,8 +91,7 @@ void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_
     }
     LOCAL_BUF(room);
     body = urls_hide(self, field, body, &room);
-    if (!is_caught(self, corr, field, body) &&
-        !is_tapped(self, &(struct frame_view){channel, corr, field, body}, &(struct slice){0})) {
+    if (!is_tapped(self, &(struct frame_view){channel, corr, field, body}, &(struct slice){0})) {
         self->outlet->send(self, channel, corr, field, body);
     }
 }
@@ -115,8 +103,7 @@ void session_send_batch(struct session *self, uint32_t channel, uint64_t corr, u
         session_send(self, channel, corr, field, meta);
         return;
     }
-    if (!is_caught(self, corr, field, meta) &&
-        !is_tapped(self, &(struct frame_view){channel, corr, field, meta}, batch)) {
+    if (!is_tapped(self, &(struct frame_view){channel, corr, field, meta}, batch)) {
         self->outlet->send_batch(self, channel, corr, field, meta, batch);
     }
 }

@@ -51,11 +51,6 @@ struct session_plan {
     size_t mirrors;
 };
 
-/* Takes the answer to a frame that frontd has sent in a client's name (frontd/rgp/errand.h). */
-struct session_catcher {
-    void (*take)(struct session_catcher *self, uint32_t field, struct span body);
-};
-
 /* Sees each frame for the client first, and returns true to keep the frame from the client. */
 struct session_tap {
     bool (*take)(struct session_tap *self, const struct frame_view *frame,
@@ -111,9 +106,8 @@ struct session {
     uint64_t channel_count;
     struct hash64 *by_number;  /* channels by number; NULL until needed */
     struct session_plan *plan; /* usually NULL */
-    struct list errands;
-    struct hash64 *catchers; /* struct session_catcher by corr; NULL until needed */
-    bool is_on_errand;       /* while a frame of an errand is handled */
+    bool is_on_errand;         /* while a frame of an errand is handled */
+    bool is_own_frame; /* while a frame is handled that counts as marked with SESSION_CORR_OWN */
     /* ephemeral messages */
     struct span namespace_;            /* the namespace in the client's Hello */
     char *namespace_text;              /* owns the text of namespace_; NULL if it is the default */
@@ -142,7 +136,8 @@ struct session {
 
 static inline bool session_is_marked(const struct session *self, uint64_t corr, uint64_t mark)
 {
-    return self->has_marked_corrs && (corr & mark) != 0;
+    return (self->has_marked_corrs && (corr & mark) != 0) ||
+           (self->is_own_frame && mark == SESSION_CORR_OWN);
 }
 
 /* The text of a string field, which is NULL if the field is absent. */

@@ -81,7 +81,10 @@ struct hosted {
     unsigned configs;       /* configurations proposed and not applied */
     unsigned away_count;    /* members that are away */
     unsigned awaited_count; /* those for which all deliveries wait */
-    bool has_member_commit; /* the last commit at this leader came from a member of a Kafka group */
+    struct hosted_runs {    /* sets of runs of Kafka's fetches: see fetches.c */
+        uint64_t followed;  /* one of them is the committer's */
+        uint64_t idle;      /* without a fetch since the last commit */
+    } runs;
     uint64_t check_errors;
     uint64_t acked_total;  /* see ConsumeOk */
     uint64_t delivered_us; /* these two: see GroupCounts */
@@ -140,6 +143,7 @@ struct sync_ack {
     uint16_t type;
     uint64_t index; /* 0: not proposed yet */
     struct buf reply;
+    struct slice page; /* only for a Read */
 };
 
 struct groups_counters { /* pointers into the metrics */
@@ -455,6 +459,9 @@ void attach_destroy(struct groups *self, struct attach **attach);
 /* In flush.c: send `reply` as soon as everything accepted so far is applied, which may be now.
  * Takes the content of `reply`. */
 void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struct buf *reply);
+/* The same for a Read, after a group has changed. It gets its page even if the log fails. */
+void groups_sync_page(struct groups *self, uint64_t ticket, struct span meta,
+                      const struct slice *page);
 /* Propose the changes of all groups now. Errors as in stream_propose_control. */
 int groups_propose_changes(struct groups *self);
 /* ACKS entries up to `index` are applied. */

@@ -3,6 +3,7 @@
  * are answered when this entry is applied. */
 
 #include "logd/consumers/body.h"
+#include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/read_index.h"
 
@@ -10,7 +11,11 @@
 
 static void sync_answer(struct groups *self, struct sync_ack *sync, int error)
 {
-    if (error != 0) {
+    if (sync->page.bytes.size != 0) {
+        answer_ok(stream_logd(self->stream), sync->ticket, sync->type, buf_span(&sync->reply),
+                  &sync->page);
+        slice_release(&sync->page);
+    } else if (error != 0) {
         groups_refuse(self, sync->ticket, error, NULL);
     } else if (sync->index == 0) { /* no entry has shown that this replica still leads */
         read_index_answer(self->stream, sync->ticket, sync->type, buf_span(&sync->reply), NULL);
@@ -40,6 +45,18 @@ void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struc
     } else {
         sync_answer(self, sync, 0);
     }
+}
+
+void groups_sync_page(struct groups *self, uint64_t ticket, struct span meta,
+                      const struct slice *page)
+{
+    struct sync_ack *sync = MEM_NEW(struct sync_ack);
+    *sync = (struct sync_ack){
+        .ticket = ticket, .type = RAILGUN__BUS_TYPE__BUS_LOG_READ, .page = slice_ref(page)};
+    buf_append(&sync->reply, meta);
+    list_push_back(&self->syncs, &sync->node);
+    self->sync_count++;
+    self->flush_now = true;
 }
 
 void groups_sync_applied(struct groups *self, uint64_t index)

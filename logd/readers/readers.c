@@ -6,11 +6,11 @@
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
-#include "logd/stream/fetches.h"
 #include "logd/stream/read_index.h"
 #include "logd/keys/key_search.h"
 #include "logd/stream/read_rate.h"
 #include "logd/readers/search.h"
+#include "logd/readers/sought_keys.h"
 #include "logd/readers/unsent.h"
 #include "logd/stream/table.h"
 
@@ -125,14 +125,18 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     if (search_is_set(&reader->search)) {
         pb_append_varint(meta, READ_OK__FILTERED, 1);
     }
-    if (reader->fetcher != 0 && stream->spec.retention != 0) {
-        fetches_note(&stream->fetches, reader->fetcher, reader->asked_offset, reader->offset);
-    }
     /* Records never change. But a page that reaches the end also says that there are no more,
      * unless the reader has waited for it: then a majority has just committed them. The last
      * record of a key says the same, and so does each record of a table. */
     bool is_last = is_at_end(reader) || reader->search.last_per_key || stream->spec.table;
     struct slice batch = unsent_count(reader->account, &page->batch);
+    const struct fetch_answer fetch = {reader->fetcher, reader->asked_offset, reader->offset,
+                                       reader->ticket,  buf_span(meta),       &batch};
+    if (fetch.fetcher != 0 && stream->spec.retention != 0 &&
+        logd->listeners->fetches_take(stream, &fetch)) {
+        slice_release(&batch);
+        return;
+    }
     if (page->count == 0 || (!reader->has_waited && (is_last || reader->is_from_end))) {
         read_index_answer(stream, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta),
                           &batch);
@@ -582,7 +586,9 @@ void readers_handle(const struct request *request)
     reader.takes_skips = read->takes_skips;
     reader.may_wait = reader.wait_ms != 0 && !logd->draining && !read->count_matches;
     reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);
-    if (holds_page(&reader, read)) {
+    if (read->sought_keys.count != 0) {
+        sought_keys_answer(stream, reader.ticket, read->sought_keys);
+    } else if (holds_page(&reader, read)) {
         struct stream_page held = {.base_offset =
                                        offset_set_skip(removal_hidden(stream), reader.offset),
                                    .count = read->held_count};

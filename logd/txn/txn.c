@@ -57,8 +57,11 @@ struct attempt {
     struct hosted *hosted;
     struct claim *claims; /* in rising order */
     size_t claim_count;
-    struct log_target_view targets[TXN_OUTPUTS_MAX];
-    uint32_t counts[TXN_OUTPUTS_MAX];
+    struct checked_output {
+        struct log_target_view target;
+        struct span batch;
+        uint32_t count;
+    } * outputs;
     struct answer_error error;
     struct buf *why; /* error.detail may point into it */
 };
@@ -174,8 +177,8 @@ static int check_ids(struct attempt *self, struct span batch, bool are_required)
 static int check_output(struct attempt *self, uint32_t i)
 {
     struct stream *stream = self->groups->stream;
-    const struct log_target_view *target = &self->targets[i];
-    struct span batch = self->txn.outputs[i].batch;
+    const struct log_target_view *target = &self->outputs[i].target;
+    struct span batch = self->outputs[i].batch;
     struct batch_limits limits = stream->logd->options.limits;
     struct batch_summary summary = {0};
     bool are_required = target->dedup == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED;
@@ -195,7 +198,7 @@ static int check_output(struct attempt *self, uint32_t i)
         self->error.detail = error != 0 ? buf_text(self->why) : NULL;
     }
     self->error.has_record = error != 0;
-    self->counts[i] = summary.records;
+    self->outputs[i].count = summary.records;
     if (error == 0 && !outputs_have_room(stream, target->log_group)) {
         error = refuse(self, ERR_OVERLOADED, "too many earlier outputs wait for the stream");
     }
@@ -209,10 +212,15 @@ static int check_outputs(struct attempt *self)
     if (self->txn.batch_bytes > limits->batch_bytes_max) {
         return refuse(self, ERR_TOO_LARGE, "the outputs are larger than limits.batch_size");
     }
-    for (uint32_t i = 0; i < self->txn.output_count; i++) {
-        if (!view_next_message(&self->meta.targets, &log_target_view_type, &self->targets[i]) ||
-            self->targets[i].log_group == 0 ||
-            self->targets[i].stream_id.size != sizeof(struct uuid)) {
+    struct view_list rest = self->txn.outputs;
+    struct output_view output;
+    self->outputs = MEM_NEW_ARRAY(self->txn.output_count + 1, struct checked_output);
+    for (uint32_t i = 0; view_next_message(&rest, &output_view_type, &output); i++) {
+        self->outputs[i].batch = output.batch;
+        if (!view_next_message(&self->meta.targets, &log_target_view_type,
+                               &self->outputs[i].target) ||
+            self->outputs[i].target.log_group == 0 ||
+            self->outputs[i].target.stream_id.size != sizeof(struct uuid)) {
             return refuse(self, ERR_BAD_REQUEST, "LogTxn");
         }
         int error = check_output(self, i);
@@ -220,7 +228,7 @@ static int check_outputs(struct attempt *self)
             self->error.output = i + 1;
             return error;
         }
-        records += self->counts[i];
+        records += self->outputs[i].count;
     }
     return records > limits->records_max
                ? refuse(self, ERR_TOO_LARGE, "the outputs have more than limits.batch_records")
@@ -253,10 +261,11 @@ static struct slice entry_make(const struct attempt *self)
     }
     uint8_t *at = mempcpy(payload_data(entry), head->data, head->size);
     for (uint32_t i = 0; i < self->txn.output_count; i++) {
-        struct span batch = self->txn.outputs[i].batch;
+        struct span batch = self->outputs[i].batch;
         buf_reset(head);
-        VIEW_WRITE(head, txn_output, WITH(log_group, self->targets[i].log_group),
-                   WITH(stream_id, self->targets[i].stream_id), WITH(count, self->counts[i]));
+        VIEW_WRITE(head, txn_output, WITH(log_group, self->outputs[i].target.log_group),
+                   WITH(stream_id, self->outputs[i].target.stream_id),
+                   WITH(count, self->outputs[i].count));
         at = pb_put_varint(pb_put_tag(at, ENTRY_TXN__OUTPUTS, PB_BYTES),
                            head->size + 1 + pb_varint_size(batch.size) + batch.size);
         at = mempcpy(at, head->data, head->size);
@@ -335,6 +344,7 @@ static bool try_request(struct groups *groups, const struct txn_request *request
         proposed(&attempt, index);
     }
     mem_free(attempt.claims);
+    mem_free(attempt.outputs);
     if (error == ERR_AGAIN && groups_now_ms(groups) < request->since_ms + ROOM_WAIT_MS) {
         return false;
     }
