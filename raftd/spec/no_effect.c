@@ -1,5 +1,5 @@
-/* no_effect: see the header. Owns nothing. Must never refuse a request for a setting that it leaves
- * as it is, and must never be used when the log is applied. */
+/* no_effect: see the header. Owns nothing. Must never refuse a copy of the stored settings, and
+ * must never be used when the log is applied. */
 #include "raftd/spec/no_effect.h"
 
 #include "common/base/err.h"
@@ -9,6 +9,7 @@
 struct change {
     const struct spec *next;
     uint64_t fields; /* that differ from the stored values, or from the defaults; one bit each */
+    uint64_t given;
 };
 
 static bool changes(const struct change *self, unsigned field)
@@ -30,6 +31,21 @@ static const char *first_tuned(const struct change *self, const char *prefix)
         }
     }
     return NULL;
+}
+
+/* Does the request name this field with its default value, which `first_tuned` lets pass? A copy of
+ * stored settings does so, too, but it has every field that begins with `prefix` and is not sparse. */
+static bool asks_for_default(const struct change *self, unsigned field, const char *prefix)
+{
+    unsigned count;
+    const struct spec_field *rows = spec_fields(self->next->kind, &count);
+    bool is_copy = true;
+    for (unsigned i = 0; i < count; i++) {
+        is_copy &= (self->given & SPEC_BIT(i)) != 0 || rows[i].is_sparse ||
+                   !span_begins_with(span_of(rows[i].path), span_of(prefix));
+    }
+    return !is_copy && (self->given & SPEC_BIT(field)) != 0 &&
+           self->next->numbers[field] == rows[field].normal;
 }
 
 /* `path` is NULL if nothing is wrong. Returns whether something is. */
@@ -80,11 +96,20 @@ static bool stream_lacks_effect(const struct change *self, const struct spec *wa
     const uint64_t *values = self->next->numbers;
     bool has_no_size = values[SPEC_STREAM_MAX_RECORDS] == 0 && values[SPEC_STREAM_MAX_BYTES] == 0;
     bool has_no_ids = values[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
-    const struct change tuning = {self->next, self->fields & ~SPEC_BIT(SPEC_STREAM_DEDUP_MODE)};
+    const struct change tuning = {self->next, self->fields & ~SPEC_BIT(SPEC_STREAM_DEDUP_MODE),
+                                  self->given};
+    bool always_shrinks = values[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_AUTO;
     return limits_lack_effect(self, problem) ||
            blame(has_no_size ? first_tuned(self, "refuse_when_full") : NULL,
                  "without max_records or max_bytes", problem) ||
            blame(has_no_ids ? first_tuned(&tuning, "dedup.") : NULL, "while dedup.mode is off",
+                 problem) ||
+           blame(always_shrinks &&
+                         asks_for_default(self, SPEC_STREAM_DEDUP_SHRINK_WHEN_FULL, "dedup.")
+                     ? "dedup.shrink_when_full"
+                     : NULL,
+                 "while dedup.mode is auto, which always forgets the oldest IDs. To refuse new IDs "
+                 "instead, set dedup.mode to optional",
                  problem) ||
            (changes(self, SPEC_STREAM_MIRROR_STREAMS) &&
             filter_hint("mirror.streams", span_of(spec_text(wanted, SPEC_STREAM_MIRROR_STREAMS)),
@@ -106,7 +131,10 @@ static bool group_lacks_effect(const struct change *self, struct buf *problem)
     bool is_exclusive = values[SPEC_GROUP_MODE] == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
     bool waits =
         spec_is_keyed(next) || values[SPEC_GROUP_PRIORITIES] != 0 || values[SPEC_GROUP_QUEUE] != 0;
-    return blame(has_no_dlq ? first_tuned(self, "dlq.") : NULL,
+    const char *dlq_field = asks_for_default(self, SPEC_GROUP_DLQ_MAX_FAILED, "dlq.")
+                                ? "dlq.max_failed"
+                                : first_tuned(self, "dlq.");
+    return blame(has_no_dlq ? dlq_field : NULL,
                  "without a stream for dead letters: give dlq.stream, too", problem) ||
            blame(!is_exclusive ? first_tuned(self, "order") : NULL, "unless the mode is exclusive",
                  problem) ||
@@ -127,7 +155,7 @@ int spec_check_effect(const struct spec *stored, const struct spec *wanted, stru
         spec_init(&next, wanted->kind);
         spec_fill(&next);
     }
-    const struct change change = {&next, spec_differences(&next, wanted)};
+    const struct change change = {&next, spec_differences(&next, wanted), wanted->given};
     spec_merge(&next, wanted, UINT64_MAX);
     bool is_refused = wanted->kind == SPEC_STREAM  ? stream_lacks_effect(&change, wanted, problem)
                       : wanted->kind == SPEC_GROUP ? group_lacks_effect(&change, problem)

@@ -63,6 +63,8 @@ def test_settings_without_effect_are_refused_with_the_remedy(node: Node) -> None
         ("new", {"refuse_when_full": True}, "without max_records or max_bytes"),
         ("new", {"dedup.mode": "off", "dedup.window": "1h"}, "dedup.mode is off"),
         ("plain/groups/new", {"dlq.max_failed": 3}, "give dlq.stream"),
+        ("new", {"dedup.shrink_when_full": False}, "set dedup.mode to optional"),
+        ("plain/groups/new", {"dlq.max_failed": 20}, "give dlq.stream"),
         ("plain/groups/new", {"order": "relaxed"}, "exclusive"),
         ("plain/groups/new", {"max_waiting": 9}, "keyed"),
         ("plain/groups/new", {"filter": "us.#,eu.>"}, "write 'eu.*.#'"),
@@ -77,6 +79,16 @@ def test_settings_without_effect_are_refused_with_the_remedy(node: Node) -> None
     assert "write '*.#'" in refusal(node, "remove", stream="plain", filter=">")
     assert "BAD_CONFIG" in refusal(node, "consume", 1, stream="plain", group="new",
                                    spec={"filter": "eu.>"})
+
+
+def test_the_stored_settings_can_be_sent_back(node: Node) -> None:
+    ctl(node, "stream ensure again")
+    ctl(node, "group ensure again g")
+    for path in "again", "again/groups/g":
+        spec = http(node, f"GET {path}")["spec"]
+        assert http(node, f"PUT {path}?version=2", **spec)["version"] == 2
+    assert "optional" in ctl(node, "stream set again --dedup-shrink false", 2)
+    assert "give dlq.stream" in ctl(node, "group set again g --dlq-max-failed 20", 2)
 
 
 def test_http_refuses_headers_and_bodies_that_it_would_ignore(node: Node) -> None:
