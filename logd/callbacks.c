@@ -4,6 +4,7 @@
 #include "logd/append/append.h"
 #include "logd/catalog/client.h"
 #include "logd/consumers/bypassed.h"
+#include "logd/consumers/fetches.h"
 #include "logd/consumers/finished.h"
 #include "logd/consumers/groups.h"
 #include "logd/consumers/queue.h"
@@ -57,6 +58,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_matched_upto = groups_matched_upto,
     .groups_processed_upto = groups_processed_upto,
     .groups_apply_filters = groups_apply_filters,
+    .fetches_take = fetches_take,
     .finished_remove = finished_remove,
     .groups_make_room = groups_make_room,
     .queue_end_error = queue_end_error,

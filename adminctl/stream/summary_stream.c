@@ -37,8 +37,11 @@ static void add_problems(struct buf *out, const Railgun__StreamInfo *info)
         words_add(out, "the object store has lost records");
     }
     if (info->unmatched_offset != 0) {
-        words_add(out, STR_FORMAT(96, "no group's filter matches offset %" PRIu64 ", so it stays",
-                                  info->unmatched_offset));
+        words_add(out,
+                  STR_FORMAT(160,
+                             "offset %" PRIu64
+                             " stays: no group's filter matches it, or the groups have skipped it",
+                             info->unmatched_offset));
     }
     for (size_t i = 0; i < info->n_outbox; i++) {
         if (info->outbox[i]->code != 0) {

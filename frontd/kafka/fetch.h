@@ -45,6 +45,8 @@ struct fetched {
     uint64_t read_ms;        /* when the offsets were read */
     uint64_t page_number;    /* of its last page, among those of the connection */
     struct ahead *ahead;     /* its next page; or NULL */
+    bool is_queue;           /* the retention is `acked` or `interest` */
+    int64_t read_end;        /* where its last Read from an offset has ended; -1: there was none */
 };
 
 /* All that decides how a client gets the records of a partition. */
@@ -91,6 +93,13 @@ struct fetch {
     bool lacks_room;
     struct fetch_claim claim;
 };
+
+/* Has the client jumped in a queue? Then logd needs a Read, even at the end: it tells from the
+ * Reads what a commit acknowledges. */
+static inline bool fetch_has_jumped(const struct kafka_partition *partition)
+{
+    return partition->known->is_queue && partition->offset != partition->known->read_end;
+}
 
 /* --- fetch.c --- */
 void fetch_sort_unread(struct fetch *self);

@@ -81,8 +81,7 @@ static void ahead_begin(struct kafka_call *call, const struct kafka_partition *p
     loop_timer_start(call->frontd->loop, &self->claim.timer, KEEP_MS);
     fetch_budget_set(call->kafka, &self->claim, max_u64(most, likely));
     gateway_call_begin(&self->inner, &self->client->gateway, on_answer);
-    VIEW_WRITE(&call->kafka->scratch, read, .packed_codecs = self->form.codecs,
-               .fetcher = kafka_fetcher(call));
+    VIEW_WRITE(&call->kafka->scratch, read, .packed_codecs = self->form.codecs);
     struct span read =
         kafka_partition_read(call, partition, AT(OFFSET), (uint64_t) self->offset + 1, most);
     (void) gateway_ask(&self->inner, 0, 0, BODY(READ), read); /* it needs no note */

@@ -115,7 +115,8 @@ bool fetch_needs_no_read(struct kafka_call *call, struct kafka_partition *partit
         max_u64(FRESH_MS, min_u64(FRESH_EACH_MS * self->partitions.count, FRESH_MS_MAX));
     bool is_fresh = loop_now_ms(call->frontd->loop) < known->read_ms + fresh_ms;
     if (is_behind ? !self->is_full || !is_fresh
-                  : !self->skips_idle || !fetch_waits_at_end(call, partition)) {
+                  : !self->skips_idle || fetch_has_jumped(partition) ||
+                        !fetch_waits_at_end(call, partition)) {
         return false;
     }
     partition->first_offset = known->first_offset;
@@ -145,11 +146,13 @@ bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition
         forget_deleted(&open_call_of(call)->client->beyond, call->frontd->catalog, false);
         fetch_ahead_drop(known);
         /* by name, because a restore changes the topic's ID */
-        *known = (struct fetched){stream->log_group,         hash_bytes(stream->name, 0),
-                                  .epoch = partition->epoch, .end_offset = -1,
-                                  .stable_offset = -1,       .true_end = -1};
+        *known = (struct fetched){
+            stream->log_group, hash_bytes(stream->name, 0), .epoch = partition->epoch,
+            .end_offset = -1,  .stable_offset = -1,         .true_end = -1,
+            .read_end = -1};
     }
     known->revision = catalog_revision(call->frontd->catalog);
+    known->is_queue = stream_spec_view(stream->spec).retention != 0;
     if (partition->offset == 0 && known->end_offset < 0 &&
         hash64_get(open_call_of(call)->client->seen, known->seen_key) != NULL) {
         kafka_note_rewind(call, stream);

@@ -56,8 +56,11 @@ static void on_offsets(struct kafka_call *call, void *ud, const struct gateway_a
     struct fetch *self = call->state;
     struct kafka_partition *partition = ud;
     fetch_note_offsets(call, partition, answer);
-    if (is_out_of_range(partition) || (!self->is_full && partition->error == KAFKA_OK &&
-                                       partition->offset < partition->end_offset)) {
+    if (is_out_of_range(partition) ||
+        (!self->is_full && partition->error == KAFKA_OK &&
+         (partition->offset < partition->end_offset ||
+          (fetch_has_jumped(partition) && partition->removed_end == 0)))) {
+        list_remove(&partition->waiter.link); /* at the end, it has begun to wait */
         list_push_back(&self->unread, &partition->waiter.link);
     }
 }
@@ -96,6 +99,10 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
     struct kafka_partition *partition = ud;
     bool is_held =
         answer->batch.size == 0 && answer->error == 0 && read_ok_view(answer->body).count != 0;
+    if (answer->error == 0) {
+        partition->known->read_end =
+            kafka_offset_in(answer, read_ok_view(answer->body).next_offset);
+    }
     if (!is_held) {
         fetch_ahead_drop(partition->known);
     } else if (partition->known->ahead == NULL) { /* it has expired meanwhile */

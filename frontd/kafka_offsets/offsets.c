@@ -179,6 +179,19 @@ static struct committed committed_of(const struct kafka_call *call,
                               partition->metadata};
 }
 
+/* Returns GroupControl.fetcher. In a transaction, a producer commits what another client has
+ * fetched. A consumer without a membership is known only by its connection. */
+static uint64_t committer_of(const struct kafka_call *call)
+{
+    const struct commit *self = call->state;
+    struct span name = self->who.member.size != 0 ? self->who.member : self->txn.change.id;
+    if (name.size == 0) {
+        return kafka_fetcher(call) & ~UINT64_C(1);
+    }
+    uint64_t client = is_in_txn(call) ? 0 : kafka_fetcher(call) >> 32;
+    return client << 32 | (uint32_t) hash_bytes(name, 0) | 1;
+}
+
 /* The floor is only set if it is `floor` now. UNKNOWN: if that does not lower it. A transaction
  * has no such condition. */
 static void commit_ask(struct kafka_call *call, struct partition *partition, struct span note,
@@ -188,9 +201,8 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
     VIEW_WRITE(&body, group_control, WITH(stream, partition->stream), WITH(group, partition->group),
                WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR));
     if (floor != KEEP_FLOOR) {
-        /* In a transaction, a producer commits what another client has fetched. */
         VIEW_WRITE(&body, group_control, WITH(floor, (uint64_t) partition->offset),
-                   .fetcher = is_in_txn(call) ? 1 : kafka_fetcher(call));
+                   .fetcher = committer_of(call));
     }
     if (is_in_txn(call)) {
         struct transaction_view transaction = txn_for_stream(call->state);

@@ -4,32 +4,14 @@
 
 #include "common/gateways/gateway_state.h"
 #include "logd/consumers/body.h"
+#include "logd/consumers/fetches.h"
 #include "logd/stream/body.h"
-#include "logd/stream/fetches.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/visit.h"
 
 enum { MATCH_WORK = 16 };
 
 /* --- moving a group --- */
-
-/* Returns the first offset of those before `end` that a Kafka commit acknowledges. */
-static uint64_t commit_reaches_back(const struct stream *stream, const struct hosted *hosted,
-                                    const struct group_control_view *commit, uint64_t end)
-{
-    if (hosted != NULL && commit->reads_alone && hosted->has_member_commit) {
-        return end; /* a tool resets the group's offsets */
-    }
-    bool has_committed = hosted != NULL && group_note_view(group_note(hosted->group)).has_floor;
-    if (!has_committed) {
-        return fetches_last_start(stream->fetches, commit->fetcher, end);
-    }
-    if (!commit->reads_alone &&
-        !fetches_began_by(stream->fetches, group_floor(hosted->group) + 1)) {
-        return 0; /* the member has fetched from an earlier leader */
-    }
-    return fetches_reach_back(stream->fetches, commit->fetcher, end);
-}
 
 /* Returns the offsets that a move from `before` to `floor` passes without acknowledging them. */
 static struct range passed_by_move(const struct stream *stream, const struct hosted *hosted,
@@ -42,8 +24,8 @@ static struct range passed_by_move(const struct stream *stream, const struct hos
     }
     if (control->op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
         bool is_judged = control->fetcher != 0 && stream_settings(stream)->retention != 0;
-        uint64_t acked = is_judged ? commit_reaches_back(stream, hosted, control, floor + 1) : 0;
-        passed.last = max_u64(acked, 1) - 1;
+        passed = is_judged ? fetches_missed(stream, hosted, control->fetcher, before, floor)
+                           : (struct range){0};
     } else if (control->has_bypassed || control->allow_data_loss ||
                stream_settings(stream)->restoring) {
         struct offset_range_view given = offset_range_view(control->bypassed);

@@ -6,6 +6,7 @@
 #include "common/wire/mode.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/bypassed.h"
+#include "logd/consumers/fetches.h"
 #include "logd/consumers/push_report.h"
 #include "logd/stream/producer_txns.h"
 
@@ -66,7 +67,6 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
     struct range bypassed = bypassed_after_move(self, hosted, &control->ask, floor);
     group_seek(hosted->group, floor);
     group_bypass(hosted->group, bypassed);
-    hosted->has_member_commit = control->ask.fetcher != 0 && !control->ask.reads_alone;
     hosted->delivered_us = hosted->acked_us = hosted->acked_total = 0;
     aways_tell_seek(self, hosted);
     return 0;
@@ -101,6 +101,7 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
                         uint64_t rank)
 {
     bool has_floor = control->to.at == START_OFFSET;
+    uint64_t before = group_floor(hosted->group);
     int error = has_floor ? control_seek(self, hosted, control) : 0;
     if (error != 0) {
         return error;
@@ -109,6 +110,9 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
     pb_append_bytes(&note, GROUP_NOTE__TEXT, control->ask.note);
     if (has_floor) {
         pb_append_varint(&note, GROUP_NOTE__FLOOR, control->to.offset - 1);
+    }
+    if (has_floor && control->ask.fetcher != 0 && stream_settings(self->stream)->retention != 0) {
+        fetches_commit(hosted, control->ask.fetcher, before, &note);
     }
     /* A Kafka commit may have its offset in the text. Version 0.3.0 would look in the floor. */
     if (has_floor || (control->ask.keep_ms != 0 &&

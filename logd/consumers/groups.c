@@ -176,6 +176,7 @@ void groups_destroy(struct groups **self)
     }
     LIST_EACH (struct sync_ack, sync, &groups->syncs, node) {
         buf_release(&sync->reply);
+        slice_release(&sync->page);
         mem_free(sync);
     }
     groups_configure_forget(groups, 0);

@@ -13,6 +13,16 @@ struct stored;
 struct stream;
 struct uuid;
 
+/* A page for a Kafka client, with the offsets from `first` to before `end`. */
+struct fetch_answer {
+    uint64_t fetcher; /* as in Read */
+    uint64_t first;
+    uint64_t end;
+    uint64_t ticket;
+    struct span meta;
+    const struct slice *batch;
+};
+
 /* What a room above the stream is told, on every replica. Any member may be NULL. */
 struct stream_events {
     void (*applied)(struct stream *stream, const struct stored *batch,
@@ -60,6 +70,7 @@ struct stream_listeners {
     bool (*groups_matched_upto)(const struct groups *self, uint64_t *offset);
     bool (*groups_processed_upto)(const struct groups *self, uint64_t *offset);
     bool (*groups_apply_filters)(struct groups *self, bool is_to_end);
+    bool (*fetches_take)(struct stream *stream, const struct fetch_answer *answer);
     bool (*finished_remove)(struct groups *self);
     bool (*groups_make_room)(struct groups *self);
     int (*queue_end_error)(struct groups *self);

@@ -65,5 +65,43 @@ def test_a_reset_leaves_the_jobs_that_a_consumer_had_only_fetched(node: Node) ->
     wait_until_kept(node, "reset", "2 3")
 
 
+def test_a_member_drains_the_queue_across_restarts(node: Node) -> None:
+    fill(node, "steady")
+    with consumer(node, "earliest") as member:
+        member.subscribe(["steady"])
+        assert read_to_end(member) == [b"1", b"2", b"3"]
+        member.commit(offsets=[TopicPartition("steady", 0, 1)], asynchronous=False)
+        for payload in "4", "5":
+            node.kill("logd")
+            wait_for(lambda: node.adminctl("stream", "info", "steady"))
+            node.adminctl("pub", "steady", payload, "--id", payload)
+            while (message := member.poll(30)).error() is not None:
+                pass
+            assert message.value() == payload.encode()
+        member.commit(asynchronous=False)
+    wait_until_kept(node, "steady", "")
+
+
+def test_a_member_that_jumps_beside_another_reader_leaves_the_jobs(node: Node) -> None:
+    fill(node, "jump")
+    with consumer(node, "earliest") as member:
+        member.subscribe(["jump"])
+        assert read_to_end(member) == [b"1", b"2", b"3"]
+        member.commit(asynchronous=False)
+    node.adminctl("pub", "jump", stdin="4\n5\n")
+    with consumer(node, "earliest") as browser:
+        browser.assign([TopicPartition("jump", 0, 3)])
+        assert read_to_end(browser) == [b"4", b"5"]
+    with consumer(node, "earliest") as member:
+        at_end = [TopicPartition("jump", 0, 5)]
+        member.subscribe(["jump"], on_assign=lambda *_: member.assign(at_end))
+        assert read_to_end(member) == []
+        member.commit(offsets=at_end, asynchronous=False)
+        node.adminctl("pub", "jump", "6")
+        assert read_to_end(member) == [b"6"]
+        member.commit(asynchronous=False)
+    wait_until_kept(node, "jump", "4 5")
+
+
 if __name__ == "__main__":
     main(globals())

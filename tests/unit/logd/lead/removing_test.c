@@ -11,7 +11,6 @@
 #include "common/wire/fields.h"
 #include "logd/consumers/body.h"
 #include "logd/keys/compaction.h"
-#include "logd/stream/fetches.h"
 #include "logd/stream/group_index.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
@@ -361,23 +360,192 @@ TEST(a_seek_removes_jobs_only_if_it_says_so)
     RETAINS("4");
 }
 
+/* --- Kafka's commits; all readers have the same client ID --- */
+
+#define CLIENT(number) (UINT64_C(7) << 32 | (number))
+
+static uint64_t ask_fetch(uint64_t connection, uint64_t offset, uint32_t records)
+{
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, read, .start_view = AT(offset), .max_records = records, .takes_skips = true,
+               .fetcher = CLIENT(connection));
+    return rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_READ, RIG_STREAM, buf_span(&meta), NULL);
+}
+
+/* Returns the offset of the next fetch. */
+static uint64_t fetch(uint64_t connection, uint64_t offset, uint32_t records)
+{
+    uint64_t ticket = ask_fetch(connection, offset, records);
+    rig_settle();
+    talk_expect(ticket, 0);
+    return talk_number(ticket, READ_OK__NEXT_OFFSET);
+}
+
+static void commit(uint64_t member, uint64_t last)
+{
+    MOVE(ONE, SET_FLOOR, WITH(floor, last), .fetcher = CLIENT(2 * member + 1));
+}
+
 TEST(a_kafka_commit_acknowledges_only_what_its_client_has_fetched)
 {
-    const uint64_t CLIENT = UINT64_C(7) << 32;
-    const uint64_t BROWSER = CLIENT + 1; /* it has the same client ID */
     STREAM(ACKED);
     put("a a a a a a a a");
-    fetches_note(&stream()->fetches, BROWSER, 1, 9);
-    fetches_note(&stream()->fetches, CLIENT, 3, 4);
-    fetches_note(&stream()->fetches, CLIENT, 4, 9);
-    MOVE(ONE, SET_FLOOR, WITH(floor, 4), .fetcher = CLIENT);
+    (void) fetch(1, 1, 8); /* a reader that only looks */
+    (void) fetch(2, fetch(2, 3, 1), 5);
+    commit(1, 4);
     RETAINS("1 2 5 6 7 8");
-    elect(1); /* it knows nothing of the member's fetches */
-    MOVE(ONE, SET_FLOOR, WITH(floor, 6), .fetcher = CLIENT);
+    elect(1);
+    commit(1, 6);
     RETAINS("1 2 7 8");
-    fetches_note(&stream()->fetches, CLIENT, 7, 9);
-    MOVE(ONE, SET_FLOOR, WITH(floor, 8), .fetcher = CLIENT, .reads_alone = true); /* a reset */
+    (void) fetch(3, 7, 2);
+    MOVE(ONE, SET_FLOOR, WITH(floor, 8), .fetcher = CLIENT(4)); /* a tool resets the offsets */
     RETAINS("1 2 7 8");
+}
+
+TEST(a_member_that_jumps_after_an_election_beside_another_reader_leaves_the_jobs)
+{
+    STREAM(ACKED);
+    put("a a a a a a");
+    commit(1, fetch(1, 1, 3) - 2);
+    elect(1);
+    (void) fetch(2, 3, 4);
+    commit(1, fetch(3, 6, 1) - 1);
+    RETAINS("4 5");
+}
+
+TEST(a_fetch_waits_for_the_log_only_if_it_gets_further)
+{
+    STREAM(ACKED);
+    put("a a a a");
+    commit(1, fetch(1, 1, 2) - 2);
+    ck_assert(!talk_is_open(ask_fetch(1, 2, 1)));
+    ck_assert(!talk_is_open(ask_fetch(2, 2, 2)));
+    uint64_t ticket = ask_fetch(1, 3, 1);
+    ck_assert(talk_is_open(ticket));
+    elect(1); /* the entry is lost, and the fetch gets its page anyway */
+    talk_expect(ticket, 0);
+}
+
+enum { KAFKA_STEPS = 400 };
+
+struct kafka_model {
+    struct prng prng;
+    bool may_jump; /* and other readers look at the jobs */
+    bool is_fetched[KAFKA_STEPS * 3 + 2];
+    uint64_t member;
+    uint64_t connection;
+    uint64_t connections;
+    uint64_t committed; /* these three: the offset after the last one */
+    uint64_t processed;
+    uint64_t fetched;
+    bool is_skipped[KAFKA_STEPS * 3 + 2];
+};
+
+static void kafka_fetch(struct kafka_model *self)
+{
+    uint64_t end =
+        fetch(self->connection, self->fetched, 1 + (uint32_t) prng_below(&self->prng, 3));
+    for (; self->fetched < end; self->fetched++) {
+        self->is_fetched[self->fetched] = true;
+    }
+}
+
+static void kafka_commit(struct kafka_model *self)
+{
+    self->processed += prng_below(&self->prng, self->fetched - self->processed + 1);
+    commit(self->member, self->processed - 1);
+    for (; self->committed < self->processed; self->committed++) {
+        self->is_skipped[self->committed] = !self->is_fetched[self->committed];
+    }
+}
+
+static void kafka_jump(struct kafka_model *self)
+{
+    self->fetched += prng_below(&self->prng, stream()->next_offset - self->fetched + 1);
+    self->processed = self->fetched;
+}
+
+/* The partition gets a new owner, which has nothing of what the old one has fetched. */
+static void kafka_rebalance(struct kafka_model *self)
+{
+    self->member++;
+    self->connection = ++self->connections;
+    self->fetched = self->processed = self->committed;
+    memset(self->is_fetched, 0, sizeof(self->is_fetched));
+    if (self->may_jump && prng_below(&self->prng, 2) == 0) {
+        kafka_jump(self);
+    }
+    kafka_fetch(self);
+    kafka_commit(self);
+}
+
+static void kafka_step(struct kafka_model *self)
+{
+    uint64_t choice = prng_below(&self->prng, 20);
+    if (choice < 4) {
+        put("a a a");
+    } else if (choice < 9) {
+        kafka_fetch(self);
+    } else if (choice < 12) {
+        kafka_commit(self);
+    } else if (choice < 15) {
+        if (choice != 12) {
+            unsigned next = leader() == 1 ? 2 : 1;
+            rig_restart(next, choice == 13, 0);
+            elect(next);
+            rig_settle();
+        }
+        bool is_in_doubt = self->fetched == self->committed; /* it looks like another reader */
+        self->connection = ++self->connections;
+        if (self->may_jump && prng_below(&self->prng, 2) == 0) {
+            (void) fetch(++self->connections, stream()->first_offset, 1000);
+            kafka_jump(self);
+        }
+        kafka_fetch(self);
+        if (is_in_doubt) {
+            kafka_commit(self);
+        }
+    } else if (choice == 15) {
+        kafka_commit(self);
+        kafka_rebalance(self);
+    } else if (self->may_jump && choice < 18) {
+        (void) fetch(++self->connections, stream()->first_offset, 1000);
+    } else if (self->may_jump) {
+        kafka_jump(self);
+        kafka_fetch(self);
+    }
+}
+
+static void kafka_run(struct kafka_model *self)
+{
+    prng_init(&self->prng, test_seed());
+    STREAM(ACKED);
+    put("a");
+    self->committed = 1;
+    kafka_rebalance(self);
+    for (unsigned step = 0; step < KAFKA_STEPS; step++) {
+        kafka_step(self);
+        (void) kept_after_retention();
+        for (uint64_t at = 1; at < stream()->next_offset; at++) {
+            bool must_stay = at >= self->committed || self->is_skipped[at];
+            bool stays = removal_kept(stream(), at, at + 1) == 1;
+            ck_assert_msg(stays || !must_stay, "step %u has removed job %" PRIu64, step, at);
+            ck_assert_msg(must_stay || !stays || self->may_jump, "step %u has kept job %" PRIu64,
+                          step, at);
+        }
+    }
+}
+
+TEST_WITHIN(kafka_members_that_jump_beside_other_readers_remove_no_job_unseen, 60)
+{
+    static struct kafka_model model = {.may_jump = true};
+    kafka_run(&model);
+}
+
+TEST_WITHIN(kafka_members_drain_a_queue_across_elections_reconnects_and_rebalances, 60)
+{
+    static struct kafka_model model;
+    kafka_run(&model);
 }
 
 enum { MODEL_JOBS = 400, MODEL_GROUPS = 3, MODEL_STEPS = 300 };
