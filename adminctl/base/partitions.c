@@ -41,7 +41,7 @@ const char *partitions_address(const char *topic, uint32_t count, uint32_t parti
 
 uint32_t partition_of_key(struct rg_bytes key, uint32_t count)
 {
-    return key.size != 0 ? kafka_partition_of_key(span_make(key.data, key.size), count) : 0;
+    return key.data != NULL ? kafka_partition_of_key(span_make(key.data, key.size), count) : 0;
 }
 
 bool partitions_number(const char *topic, const char *stream, uint32_t *ret_partition)

@@ -83,9 +83,24 @@ void pub_turn_to(struct pub *self, uint32_t partition)
     self->stream = partitions_name(self->topic, partition, self->partition_name);
 }
 
+uint64_t pub_note_place(struct pub *self, uint64_t position)
+{
+    if (!self->is_placed_by_server) {
+        return position;
+    }
+    const struct rg_place at = rg_place_of(self->ctl->client, self->address, position);
+    self->is_spread |= self->has_turned && at.partition != self->partition;
+    self->has_turned = true;
+    self->partition = at.partition;
+    return at.offset;
+}
+
 const char *pub_address(struct pub *self)
 {
     const struct partitions *chosen = self->ctl->partitions;
+    if (self->is_placed_by_server) {
+        return partitions_name(self->topic, 0, self->address);
+    }
     bool is_first = (self->topic != NULL ? self->partition : chosen->current) == 0;
     return is_first && chosen->count > 1
                ? partitions_address(chosen->topic, chosen->count, 0, self->address)
@@ -99,14 +114,8 @@ static void done(void *ud, int result, uint64_t offset)
 {
     struct pub *self = ud;
     self->answered++;
-    if (result == RG_OK && self->topic != NULL) {
-        const struct rg_place at = rg_place_of(self->ctl->client, self->address, offset);
-        self->is_spread |= self->has_turned && at.partition != self->partition;
-        self->has_turned = true;
-        self->partition = at.partition;
-        offset = at.offset;
-    }
     if (result == RG_OK) {
+        offset = pub_note_place(self, offset);
         self->published++;
         self->first_offset = self->first_offset == 0 ? offset : self->first_offset;
         self->last_offset = offset;
@@ -117,9 +126,7 @@ static void done(void *ud, int result, uint64_t offset)
 
 static void pub_in_background(struct pub *self, struct lines *lines)
 {
-    /* In a topic, frontd chooses the partition of each record. */
-    const char *name =
-        self->topic != NULL ? partitions_name(self->topic, 0, self->address) : pub_address(self);
+    const char *name = pub_address(self);
     struct span line;
     int error = 0;
     int got = 0;
@@ -456,8 +463,10 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
         return result;
     }
     /* With IDs, wait for the answer to each batch: only it contains the number of duplicates. */
-    bool in_order =
-        expect->what != RG_EXPECT_NOTHING || expect->fence.data != NULL || self->id != NULL;
+    bool has_condition = expect->what != RG_EXPECT_NOTHING || expect->fence.data != NULL;
+    bool in_order = has_condition || self->id != NULL;
+    self->is_placed_by_server =
+        self->topic != NULL && !has_condition && !self->once && !self->sets_timers;
     message_catch_stop();
     lines->is_stopped = message_is_stopped;
     progress_start(&self->progress, "published", 0, self->progress.rate);

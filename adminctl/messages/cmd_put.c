@@ -31,7 +31,7 @@ static int write_key(struct ctl *ctl)
                                            library_value(given_ttl_ms)};
     const struct partitions *chosen = ctl->partitions;
     bool is_put = strcmp(ctl->noun, "put") == 0;
-    bool is_by_key = is_put && chosen->is_whole; /* frontd chooses the partition */
+    bool is_by_key = chosen->is_whole; /* frontd chooses the partition */
     const char *stream = is_by_key ? PARTITION_NAME(chosen->topic, 0) : CURRENT_ADDRESS(ctl);
     struct rg_message message = {.key = message_bytes(ctl->arguments[1])};
     uint64_t offset = 0;
@@ -78,29 +78,6 @@ static int write_key(struct ctl *ctl)
     return report_end(&out);
 }
 
-static uint32_t home_of_key(const struct ctl *ctl)
-{
-    return partition_of_key(message_bytes(ctl->arguments[1]), ctl->partitions->count);
-}
-
-/* Some of Kafka's clients put a key into another partition than we do. */
-static int cmd_del(struct ctl *ctl)
-{
-    struct rg_record *record = NULL;
-    if (!ctl->partitions->is_whole || ctl->partitions->current == home_of_key(ctl)) {
-        return write_key(ctl);
-    }
-    int error =
-        rg_get(ctl->client, CURRENT_ADDRESS(ctl), message_bytes(ctl->arguments[1]), &record);
-    bool has_value = record != NULL && !rg_record_is_null(record);
-    rg_record_free(&record);
-    if (error < 0) {
-        return CTL_FAIL_CALL(ctl, error, "cannot look for the key in stream '%s'",
-                             ctl->arguments[0]);
-    }
-    return has_value ? write_key(ctl) : 0;
-}
-
 const struct command put_commands[] = {
     {.usage = "adminctl put STREAM KEY [VALUE] [--if-offset OFFSET] [--ttl TIME]",
      .summary = "set the value of a key",
@@ -115,8 +92,8 @@ const struct command put_commands[] = {
      .help = "Delete a key by publishing a tombstone, which readers and consumers get.\nExit code "
              "4 if the condition does not hold.",
      OPTIONS(put_specs),
-     PARTITIONS(.offsets = "if-offset", .question = "Delete key '$2' in", .check = check_key),
+     PARTITIONS(.runs_once = true, .offsets = "if-offset", .check = check_key),
      .what = "delete key '$2' of stream '$1'",
-     .run = cmd_del},
+     .run = write_key},
     {0},
 };

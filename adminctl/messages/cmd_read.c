@@ -43,61 +43,12 @@ static const struct option_spec read_specs[] = {
 
 static struct hash *listed; /* the keys that `keys` has printed; NULL in other commands */
 
-/* A key can have records in several partitions, as after a topic has grown. The newest counts. */
-struct newest {
-    uint64_t ts_us;
-    uint32_t partition;
-    uint8_t key[];
-};
-
-static struct hash *newest_by_key; /* NULL unless a whole topic is read for its last values */
 static struct reading reading;
-
-/* Always returns false, so that nothing is printed. */
-static bool note_newest(const struct rg_record *record)
-{
-    struct span key = span_make(record->key.data, record->key.size);
-    struct newest *newest = hash_get(newest_by_key, key);
-    if (newest == NULL) {
-        newest = mem_new(sizeof(*newest) + key.size);
-        memcpy(newest->key, key.data, key.size);
-        (void) hash_put(newest_by_key, span_make(newest->key, key.size), newest); /* it is new */
-    }
-    if (record->ts_us >= newest->ts_us) {
-        newest->ts_us = record->ts_us;
-        newest->partition = reading.printing.partition;
-    }
-    return false;
-}
-
-static int find_newest(struct ctl *ctl)
-{
-    const struct printing printing = reading.printing;
-    newest_by_key = hash_new(); /* it ends with the process */
-    reading.printing.wants = note_newest;
-    reading.printing.follow = false;
-    int result = reading_run(&reading, ctl);
-    reading.printing = printing;
-    return result;
-}
-
-static bool is_superseded(const struct rg_record *record)
-{
-    struct span key = span_make(record->key.data, record->key.size);
-    const struct newest *newest = newest_by_key != NULL ? hash_get(newest_by_key, key) : NULL;
-    return newest != NULL && newest->partition != reading.printing.partition &&
-           newest->ts_us >= record->ts_us;
-}
-
-static bool is_newest(const struct rg_record *record)
-{
-    return !is_superseded(record);
-}
 
 /* A key that changes during the read comes again. */
 static bool is_new_key(const struct rg_record *record)
 {
-    if (rg_record_is_null(record) || is_superseded(record) ||
+    if (rg_record_is_null(record) ||
         hash_get(listed, span_make(record->key.data, record->key.size)) != NULL) {
         return false;
     }
@@ -113,6 +64,32 @@ static bool shows_keys(struct ctl *ctl)
         ok = stored_peek(ctl, ctl->arguments[0], NULL);
     }
     return ok != NULL && ok->stream->spec->table;
+}
+
+static bool is_before_end(const struct rg_record *record)
+{
+    return record->ts_us < reading.to.value;
+}
+
+/* A key can have records in several partitions, and only frontd finds the newest of them. */
+static int read_last_of_topic(struct ctl *ctl)
+{
+    const char *topic = ctl->partitions->topic;
+    struct rg_reader *reader = NULL;
+    if (reading.to.at == RG_START_TIME) {
+        reading.printing.wants = is_before_end;
+    } else if (reading.to.at != RG_START_DEFAULT && reading.to.at != RG_START_LATEST) {
+        return ctl_usage("read: with --last-per-key, give --to a time, or add --partition N");
+    }
+    int error = rg_reader_open_with(ctl->client, topic, reading.from, &reading.options, &reader);
+    if (error < 0) {
+        return CTL_FAIL_CALL(ctl, error, "cannot read stream '%s'", topic);
+    }
+    reading.printing.topic = topic;
+    reading.printing.has_partition = true;
+    int result = printing_run(&reading.printing, ctl, reader);
+    rg_reader_close(&reader);
+    return result;
 }
 
 static int cmd_read(struct ctl *ctl)
@@ -150,15 +127,15 @@ static int cmd_read(struct ctl *ctl)
                           .json = ctl->format == OUTPUT_JSON,
                           .count = given_count,
                           .follow = given_follow,
-                          .wants = listed != NULL ? is_new_key : is_newest,
+                          .wants = listed != NULL ? is_new_key : NULL,
                           .is_selective = given_key != NULL || given_options.filter != NULL ||
                                           given_options.last_per_key};
     if (shows_keys(ctl)) {
         reading.printing.format = "%K\\t%p\\n";
         reading.printing.null_format = "%K\\t(deleted)\\n";
     }
-    result = given_options.last_per_key && ctl->partitions->is_whole ? find_newest(ctl) : 0;
-    return result != 0 ? result : reading_run(&reading, ctl);
+    return given_options.last_per_key && ctl->partitions->is_whole ? read_last_of_topic(ctl)
+                                                                   : reading_run(&reading, ctl);
 }
 
 static int cmd_keys(struct ctl *ctl)

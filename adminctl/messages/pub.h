@@ -21,6 +21,7 @@ struct pub {
     const char *stream;
     /* Only if the records are spread over a topic. pub_turn_to then changes `stream`. */
     const char *topic;
+    bool is_placed_by_server; /* without pub_turn_to */
     uint32_t partitions;
     uint32_t partition;
     bool has_turned;
@@ -76,6 +77,8 @@ struct rg_message pub_message(const struct pub *self, struct span line);
 /* Publish to this partition of self->topic from now on. */
 void pub_turn_to(struct pub *self, uint32_t partition);
 
+/* Note the partition of a record that frontd has placed. Returns the record's offset. */
+uint64_t pub_note_place(struct pub *self, uint64_t position);
 /* The library's name for the stream or partition that gets records. Valid until the next call. */
 const char *pub_address(struct pub *self);
 

@@ -191,7 +191,8 @@ static int batch_fill(struct pub_batch *self, struct pub *pub, struct lines *lin
         struct span id = batch_part(self, 2 * i + 1);
         self->messages[i] = pub_message(pub, batch_part(self, 2 * i));
         self->messages[i].id = (struct rg_bytes){id.data, id.size};
-        self->partitions[i] = partition_of(pub, self->messages[i].key);
+        struct rg_bytes key = self->messages[i].key; /* the library leaves out an empty one */
+        self->partitions[i] = key.size != 0 ? partition_of(pub, key) : 0;
         if (pub->is_import) {
             record_json_encode(&(struct record_json){.payload = batch_part(self, 2 * i)},
                                &self->records);
@@ -221,7 +222,9 @@ static void batch_send(struct pub *self, const struct pub_batch *batch, pub_send
     while (sent < batch->count && self->error == 0) {
         uint64_t line = batch->numbers[sent];
         size_t count = most < batch->count - sent ? most : batch->count - sent;
-        count = self->topic != NULL ? turn_to_first(self, batch, sent, count) : count;
+        count = self->topic != NULL && !self->is_placed_by_server
+                    ? turn_to_first(self, batch, sent, count)
+                    : count;
         struct pub_lines some = {.messages = &batch->messages[sent], .count = count, .line = line};
         if (self->is_import) {
             some.records = span_make(batch->records.data + batch->starts[sent],
@@ -311,8 +314,8 @@ static int send_in_order(struct pub *self, void *ud, const struct pub_lines *som
         }
         self->published++;
         self->duplicates += results[i].code == RG_DUPLICATE;
-        self->first_offset = self->first_offset == 0 ? results[i].offset : self->first_offset;
-        self->last_offset = results[i].offset;
+        self->last_offset = pub_note_place(self, results[i].offset);
+        self->first_offset = self->first_offset == 0 ? self->last_offset : self->first_offset;
     }
     if (expect->what != RG_EXPECT_NOTHING && published.count > 0) {
         expect->what = RG_EXPECT_NEXT_OFFSET;

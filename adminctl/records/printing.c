@@ -105,6 +105,11 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
         if (self->to != 0 && record.offset >= self->to) {
             break;
         }
+        if (self->topic != NULL) {
+            const struct rg_place place = rg_place_of(ctl->client, self->topic, record.offset);
+            self->partition = place.partition;
+            record.offset = place.offset;
+        }
         if (self->wants == NULL || self->wants(&record)) {
             print_record(self, &record);
         }

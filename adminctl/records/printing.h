@@ -14,6 +14,7 @@ struct printing {
     bool json;
     bool has_partition;
     uint32_t partition;
+    const char *topic; /* not NULL: the reader has all its partitions, and sets `partition` */
     uint64_t count;    /* at most so many more records */
     uint64_t to;       /* stop before this offset; 0: at the end of the stream */
     bool follow;       /* never stop at the end */

@@ -11,26 +11,24 @@ static int refuse(int error, const char *problem, const char **ret_problem)
     return error;
 }
 
-static int read_output(struct txn *self, struct span bytes, const char **ret_problem)
+/* `names` has the streams of the latest outputs. Only frontd makes more, each for another stream. */
+static int read_output(struct txn *self, struct span bytes, struct span names[TXN_OUTPUTS_MAX],
+                       const char **ret_problem)
 {
     struct output_view output;
     int error = output_view_read(bytes, &output);
     if (error != 0) {
         return error;
     }
-    if (self->output_count == TXN_OUTPUTS_MAX) {
-        return refuse(ERR_TOO_LARGE, "outputs: at most 16 streams", ret_problem);
-    }
     if (output.batch.size == 0) {
         return refuse(ERR_BAD_REQUEST, "outputs: each needs a record", ret_problem);
     }
-    for (uint32_t i = 0; i < self->output_count; i++) {
-        if (span_equal(self->outputs[i].stream, output.stream)) {
+    for (uint32_t i = 0; i < self->output_count && i < TXN_OUTPUTS_MAX; i++) {
+        if (span_equal(names[i], output.stream)) {
             return refuse(ERR_BAD_REQUEST, "outputs: only one for each stream", ret_problem);
         }
     }
-    self->outputs[self->output_count++] =
-        (struct txn_output){output.stream, output.stream_id, output.batch};
+    names[self->output_count++ % TXN_OUTPUTS_MAX] = output.stream;
     self->batch_bytes += output.batch.size;
     return 0;
 }
@@ -54,16 +52,21 @@ int txn_read(struct span body, struct txn *ret_txn, const char **ret_problem)
 {
     struct txn *self = ret_txn;
     struct span item;
+    struct span names[TXN_OUTPUTS_MAX];
     uint64_t last = 0;
     struct txn_view txn;
     int error = view_read_strictly(&txn_view_type, VIEW_STRICT_MESSAGES, body, &txn);
-    *self = (struct txn){txn.epoch, txn.stream, txn.group, .ranges = txn.ranges,
-                         .receipts = txn.receipts};
+    *self = (struct txn){txn.epoch,
+                         txn.stream,
+                         txn.group,
+                         .ranges = txn.ranges,
+                         .receipts = txn.receipts,
+                         .outputs = txn.outputs};
     for (uint32_t i = 0; error == 0 && view_next_bytes(&txn.ranges, &item); i++) {
         error = read_range(i, item, &last, ret_problem);
     }
     while (error == 0 && view_next_bytes(&txn.outputs, &item)) {
-        error = read_output(self, item, ret_problem);
+        error = read_output(self, item, names, ret_problem);
     }
     if (error == 0 && txn.receipts.count > TXN_RECEIPTS_MAX) {
         error = refuse(ERR_TOO_LARGE, "receipts: at most 1,000", ret_problem);

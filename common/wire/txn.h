@@ -6,13 +6,8 @@
 
 #include "common/wire/view.h"
 
+/* A client names at most TXN_OUTPUTS_MAX streams. frontd makes an output for each partition. */
 enum { TXN_OUTPUTS_MAX = 16, TXN_RANGES_MAX = 65536, TXN_RECEIPTS_MAX = 1000 };
-
-struct txn_output {
-    struct span stream;
-    struct span stream_id;
-    struct span batch;
-};
 
 /* The spans and lists point into the message. */
 struct txn {
@@ -23,7 +18,7 @@ struct txn {
     struct view_list receipts;
     uint64_t batch_bytes; /* of all outputs */
     uint32_t output_count;
-    struct txn_output outputs[TXN_OUTPUTS_MAX];
+    struct view_list outputs;
 };
 
 /* Returns 0 or ERR_PROTOCOL; or ERR_BAD_REQUEST or ERR_TOO_LARGE, and then sets *ret_problem. */

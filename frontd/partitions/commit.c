@@ -33,18 +33,22 @@ static void receipt_append(struct buf *out, uint32_t field, struct receipt_view 
 
 /* --- transactions --- */
 
+#define TOO_MANY_OUTPUTS "outputs: at most 16 streams"
+
 struct target {
     struct buf name;
     struct span stream_id;
     struct buf batch;
+    uint32_t origin; /* the number of its first output in the client's frame */
 };
 
 struct committing {
     struct job job;
-    uint32_t origins[TXN_OUTPUTS_MAX]; /* for each output, its number in the client's frame */
-    struct target targets[TXN_OUTPUTS_MAX];
-    uint32_t count;
-    uint32_t type; /* of the answer */
+    struct target *targets;
+    size_t count;
+    size_t capacity;
+    struct hash *numbers; /* of the targets, plus 1, by their names */
+    uint32_t type;        /* of the answer */
     struct buf answer;
 };
 
@@ -56,9 +60,10 @@ static void committing_answer(struct job *job, uint32_t partition, const struct 
     (void) batch;
     self->type = answer->field;
     buf_append(&self->answer, answer->body);
-    if (answer->field == BODY(ERROR) && error_view(answer->body).has_output) {
+    if (answer->field == BODY(ERROR) && error_view(answer->body).has_output &&
+        error_view(answer->body).output < self->count) {
         uint32_t output = error_view(answer->body).output;
-        pb_append_varint(&self->answer, ERROR__OUTPUT, self->origins[output % TXN_OUTPUTS_MAX]);
+        pb_append_varint(&self->answer, ERROR__OUTPUT, self->targets[output].origin);
     }
 }
 
@@ -75,26 +80,28 @@ static void committing_end(struct job *job)
         buf_release(&self->targets[i].name);
         buf_release(&self->targets[i].batch);
     }
+    mem_free(self->targets);
+    hash_destroy(&self->numbers);
     buf_release(&self->answer);
 }
 
-/* Returns NULL if the transaction would have too many outputs. */
+/* Valid until the next call. */
 static struct target *target_of(struct committing *self, struct span name, uint32_t origin)
 {
-    for (uint32_t i = 0; i < self->count; i++) {
-        if (span_equal(buf_span(&self->targets[i].name), name)) {
-            return &self->targets[i];
-        }
+    size_t number = (uintptr_t) hash_get(self->numbers, name);
+    if (number != 0) {
+        return &self->targets[number - 1];
     }
-    if (self->count == TXN_OUTPUTS_MAX) {
-        return NULL;
-    }
-    self->origins[self->count] = origin;
-    buf_append(&self->targets[self->count].name, name);
-    return &self->targets[self->count++];
+    MEM_GROW(self->targets, self->count, self->capacity, 4);
+    struct target *target = &self->targets[self->count++];
+    *target = (struct target){.origin = origin};
+    buf_append(&target->name, name);
+    (void) hash_put(self->numbers, buf_span(&target->name),
+                    (void *) (uintptr_t) self->count); /* it is new */
+    return target;
 }
 
-static bool add_output(struct committing *self, const struct txn_output *output, uint32_t origin,
+static void add_output(struct committing *self, const struct output_view *output, uint32_t origin,
                        bool is_whole)
 {
     const struct session *session = self->job.fanout->session;
@@ -107,22 +114,16 @@ static bool add_output(struct committing *self, const struct txn_output *output,
         (output->stream_id.size == 0 || span_equal(output->stream_id, uuid_span(&topic.first->id)));
     while (is_pinned && batch_next(&rest, &record) == 1) {
         char room[NAME_SIZE_MAX];
-        uint32_t partition = topic_partition_of_key(&topic, record.key);
+        uint32_t partition = partition_of_key(record.key, topic.count);
         struct target *target = target_of(self, topic_stream_name(&topic, partition, room), origin);
-        if (target == NULL) {
-            return false;
-        }
         pb_append_bytes(&target->batch, RECORD_BATCH__RECORDS, record.raw);
     }
     if (is_pinned && rest.size == 0) {
-        return true;
+        return;
     }
     struct target *target = target_of(self, real_name(session, output->stream), origin);
-    if (target != NULL) {
-        target->stream_id = output->stream_id;
-        buf_append(&target->batch, rest);
-    }
-    return target != NULL;
+    target->stream_id = output->stream_id;
+    buf_append(&target->batch, rest);
 }
 
 int commit_send(struct fanout *fanout, const struct frame_view *view, uint32_t channel,
@@ -137,14 +138,15 @@ int commit_send(struct fanout *fanout, const struct frame_view *view, uint32_t c
         return result == ERR_PROTOCOL ? result
                                       : session_refuse(fanout->session, view, result, problem);
     }
+    if (txn.output_count > TXN_OUTPUTS_MAX) {
+        return session_refuse(fanout->session, view, ERR_TOO_LARGE, TOO_MANY_OUTPUTS);
+    }
     struct committing *self = job_new(fanout, view, &kind);
     bool is_whole = txn_view(view->body).whole_topic;
-    for (uint32_t i = 0; i < txn.output_count; i++) {
-        if (!add_output(self, &txn.outputs[i], i, is_whole)) {
-            job_fail(&self->job, ERR_TOO_LARGE,
-                     "the outputs go to more than 16 streams and partitions: commit fewer at once");
-            return 0;
-        }
+    uint32_t origin = 0;
+    self->numbers = hash_new();
+    VIEW_EACH (output, output, txn.outputs) {
+        add_output(self, &output, origin++, is_whole);
     }
     LOCAL_BUF(body);
     buf_append(&body, inputs);
@@ -185,6 +187,9 @@ int commit_frame(struct session *session, const struct frame_view *view, struct 
                  session_handler_fn *handle)
 {
     struct txn_view txn = txn_view(view->body);
+    if (txn.outputs.count > TXN_OUTPUTS_MAX) {
+        return session_refuse(session, view, ERR_TOO_LARGE, TOO_MANY_OUTPUTS);
+    }
     bool is_about_partitions =
         txn.stream.size != 0 && names_partitions(session, txn.stream, txn.whole_topic);
     VIEW_EACH (output, output, txn.outputs) {

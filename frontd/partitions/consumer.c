@@ -1,5 +1,6 @@
-/* consumer: see the header. Opens and closes the members, and tells the client of their events. If
- * one member ends, all do: a consumer must never go on with a part of its topic. */
+/* consumer: see the header. Opens and closes the members, and tells the client of their events. A
+ * member whose partition has no leader joins again until it succeeds. If a member ends for another
+ * reason, all do: a consumer must never give up a part of its topic. */
 #include "frontd/partitions/consumer.h"
 
 #include "common/wire/hot.h"
@@ -14,6 +15,14 @@
 #define OFFSETS_TOO_HIGH                                                                           \
     "a partition has offsets above 2^40: consume each partition by its name, such as NAME._p0"
 #define TOO_MANY_PARTITIONS "a consumer of more than 8,192 partitions"
+
+enum {
+    OPEN_MS =
+        2000, /* after this time, the partitions that have answered begin without the others */
+    REJOIN_MS = 250,
+};
+
+static void on_join_timer(struct wheel_timer *timer, void *ud);
 
 /* --- life cycle --- */
 
@@ -51,6 +60,7 @@ static struct consumer *consumer_new(struct fanout *fanout, uint32_t channel, st
     buf_append(&self->consume, consume);
     make_room(self, topic->count);
     flow_init(self);
+    wheel_timer_init(&self->join_timer, on_join_timer, self);
     list_push_back(&fanout->consumers, &self->of_fanout);
     return self;
 }
@@ -69,6 +79,7 @@ static void consumer_free(struct consumer *self)
 {
     forget_channels(self);
     flow_release(self);
+    wheel_cancel(loop_wheel(self->fanout->session->frontd->loop), &self->join_timer);
     for (uint32_t i = 0; i < self->count; i++) {
         mem_free(self->members[i]);
     }
@@ -158,7 +169,7 @@ static void leaving_ask(struct leaving *self)
     buf_reset(&self->of.job.error);
     for (uint32_t i = 0; i < consumer->count; i++) {
         struct member *member = consumer->members[i];
-        if (member->state != MEMBER_CLOSED) {
+        if (member->state == MEMBER_OPENING || member->state == MEMBER_OPEN) {
             flow_give_back(member);
             member_ask(member, &self->of.job, BODY(CANCEL), buf_span(&self->cancel));
         }
@@ -251,18 +262,66 @@ static int consumer_cancel(struct consumer *self, const struct frame_view *view)
 
 /* --- joining --- */
 
-static void joining_refuse(struct job *job, int error, const char *detail)
-{
-    if (job->error.size == 0) {
-        answer_error_body(&job->error, error, detail);
-    }
-}
-
 struct joining {
     struct consumer_job of;
     uint64_t backlog;
-    uint32_t modes; /* a bit for each mode and order that a member's group has */
+    struct buf refusal; /* the first Error that ends the consumer */
 };
+
+static void joining_refuse(struct joining *self, int error, const char *detail)
+{
+    if (self->refusal.size == 0) {
+        answer_error_body(&self->refusal, error, detail);
+    }
+}
+
+static bool is_outage(uint32_t code)
+{
+    return code == (uint32_t) -ERR_NO_QUORUM || code == (uint32_t) -ERR_TIMEOUT;
+}
+
+static bool has_open_member(const struct consumer *self)
+{
+    for (uint32_t i = 0; i < self->count; i++) {
+        if (self->members[i]->state == MEMBER_OPEN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void member_go_away(struct member *self)
+{
+    struct consumer *consumer = self->consumer;
+    self->state = MEMBER_AWAY;
+    self->epoch = self->extend_flags = 0;
+    flow_credit_ended(self);
+    loop_timer_ensure(consumer->fanout->session->frontd->loop, &consumer->join_timer, REJOIN_MS);
+}
+
+static void member_joined(struct member *member, struct joining *joining, struct span answer)
+{
+    struct consumer *consumer = member->consumer;
+    struct consume_ok_view ok = consume_ok_view(answer);
+    struct group_spec_view spec = group_spec_view(ok.spec);
+    member->state = MEMBER_OPEN;
+    member->floor = ok.floor;
+    joining->backlog += ok.end_offset - min_u64(ok.end_offset, ok.floor + 1);
+    bool is_exclusive = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
+    consumer->modes |= 1U << (is_exclusive ? 1 + (spec.order & 1) : 0);
+    if (!consumer->is_open && (member->partition == 0 || consumer->first_ok.size == 0)) {
+        buf_set(&consumer->first_ok, answer);
+        take_spec(consumer, ok.spec);
+    }
+    if (ok.end_offset > POSITION_OFFSET_MAX) {
+        joining_refuse(joining, ERR_BAD_REQUEST, OFFSETS_TOO_HIGH);
+    }
+    if ((consumer->modes & (consumer->modes - 1)) != 0) {
+        joining_refuse(joining, ERR_DIFFERS,
+                       "the group has different modes in the topic's partitions: choose another "
+                       "group, or consume each partition by its name, such as NAME._p0");
+    }
+}
 
 static void joining_answer(struct job *job, uint32_t partition, const struct frame_view *answer,
                            const struct slice *batch)
@@ -271,23 +330,21 @@ static void joining_answer(struct job *job, uint32_t partition, const struct fra
     struct consumer *consumer = self->of.consumer;
     struct member *member = consumer->members[partition];
     (void) batch;
-    if (answer->field != BODY(CONSUME_OK)) {
+    if (answer->field == BODY(CONSUME_OK)) {
+        member_joined(member, self, answer->body);
+    } else if (is_outage(error_view(answer->body).code) &&
+               (consumer->is_open || !consumer->needs_all)) {
+        member_go_away(member);
+    } else {
         member->state = MEMBER_CLOSED;
-        return;
+        buf_append(&self->refusal, self->refusal.size == 0 ? answer->body : span_of(""));
     }
-    struct consume_ok_view ok = consume_ok_view(answer->body);
-    struct group_spec_view spec = group_spec_view(ok.spec);
-    member->state = MEMBER_OPEN;
-    member->floor = ok.floor;
-    self->backlog += ok.end_offset - min_u64(ok.end_offset, ok.floor + 1);
-    bool is_exclusive = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
-    self->modes |= 1U << (is_exclusive ? 1 + (spec.order & 1) : 0);
-    if (partition == 0) {
-        buf_set(&consumer->first_ok, answer->body);
-        take_spec(consumer, ok.spec);
+    if (consumer->is_open && self->refusal.size != 0) {
+        struct error_view error = error_view(buf_span(&self->refusal));
+        consumer_end(consumer, error.code, error.detail);
     }
-    if (ok.end_offset > POSITION_OFFSET_MAX) {
-        joining_refuse(job, ERR_BAD_REQUEST, OFFSETS_TOO_HIGH);
+    if (job->open > 1 && consumer->is_open && member->state == MEMBER_OPEN) {
+        loop_timer_ensure(job->fanout->session->frontd->loop, &consumer->join_timer, REJOIN_MS);
     }
 }
 
@@ -301,14 +358,18 @@ static void send_event(struct consumer *self, struct span event)
     }
 }
 
-static void send_consume_ok(struct consumer *self, uint64_t corr, uint64_t backlog)
+static void send_consume_ok(struct consumer *self)
 {
+    struct topic topic = session_topic(self->fanout->session, self->log_group);
+    uint64_t corr = self->opening->of.job.corr;
+    uint64_t backlog = self->opening->backlog;
     struct consume_ok_view first = consume_ok_view(buf_span(&self->first_ok));
     struct span events = buf_span(&self->early_events);
     LOCAL_BUF(body);
     VIEW_WRITE(&body, consume_ok, .member = first.member, .created = first.created,
                .start_ignored = first.start_ignored, WITH(spec, first.spec),
-               .differs = first.differs, .stream_id = first.stream_id,
+               .differs = first.differs,
+               .stream_id = topic.count != 0 ? uuid_span(&topic.first->id) : first.stream_id,
                .active = self->role == EVENT(ACTIVE), .group = first.group,
                .transactional = first.transactional, .paused = first.paused,
                .partitions = self->count, .end_offset = backlog + 1); /* as if the floor were 0 */
@@ -320,6 +381,7 @@ static void send_consume_ok(struct consumer *self, uint64_t corr, uint64_t backl
     fanout_send(self->fanout,
                 &(struct frame_view){self->channel, corr, BODY(CONSUME_OK), buf_span(&body)}, NULL);
     self->is_open = true;
+    self->opening = NULL;
     for (struct pb_field event; pb_next(&events, &event) == 1;) {
         send_event(self, event.bytes);
     }
@@ -329,59 +391,107 @@ static void send_consume_ok(struct consumer *self, uint64_t corr, uint64_t backl
 
 static void joining_done(struct job *job)
 {
-    const struct joining *self = (struct joining *) job;
+    struct joining *self = (struct joining *) job;
     struct consumer *consumer = self->of.consumer;
-    if ((self->modes & (self->modes - 1)) != 0) {
-        joining_refuse(job, ERR_DIFFERS,
-                       "the group has different modes in the topic's partitions: choose another "
-                       "group, or consume each partition by its name, such as NAME._p0");
+    if (consumer->opening == self && (consumer->is_leaving || !has_open_member(consumer))) {
+        buf_append(&self->refusal, self->refusal.size == 0 ? buf_span(&job->error) : span_of(""));
+        joining_refuse(self, ERR_NO_QUORUM, "the consumer has ended while it joined its groups");
     }
-    if (job->corr != 0 && consumer->is_leaving) {
-        joining_refuse(job, ERR_NO_QUORUM, "the consumer has ended while it joined its groups");
-    }
-    struct error_view error = error_view(buf_span(&job->error));
-    if (job->error.size == 0 && job->corr != 0) {
-        send_consume_ok(consumer, job->corr, self->backlog);
-    } else if (job->corr != 0) {
+    if (consumer->opening == self && self->refusal.size == 0) {
+        send_consume_ok(consumer);
+    } else if (consumer->opening == self) {
         const struct frame_view view = {.channel = job->channel, .corr = job->corr};
         struct leaving *leaving = leaving_new(consumer, &view, BODY(ERROR));
-        buf_append(&leaving->answer, buf_span(&job->error));
+        consumer->opening = NULL;
+        buf_append(&leaving->answer, buf_span(&self->refusal));
         leaving_ask(leaving);
-    } else if (job->error.size != 0) {
-        consumer_end(consumer, error.code, error.detail);
     }
     flow_go_on(consumer);
     job_end(job);
 }
 
+static void joining_end(struct job *job)
+{
+    buf_release(&((struct joining *) job)->refusal);
+    consumer_job_end(job);
+}
+
 static const struct job_kind JOINING = {sizeof(struct joining), joining_answer, joining_done,
-                                        consumer_job_end};
+                                        joining_end};
+
+static void member_join(struct member *member, struct job *job, const struct topic *topic)
+{
+    const struct consume_view asked = consume_view(buf_span(&member->consumer->consume));
+    const struct comeback_view comeback = {WITH(planned, comeback_view(asked.comeback).planned)};
+    const struct start_view start = {.at = member->resume != 0 ? START(OFFSET) : START(FIRST),
+                                     .offset = member->resume};
+    struct consume_view consume = asked;
+    char room[NAME_SIZE_MAX];
+    LOCAL_BUF(body);
+    if (asked.resume.count != 0 || member->is_added) {
+        consume.start_view = &start;
+    }
+    consume.stream = topic_stream_name(topic, member->partition, room);
+    consume.comeback_view = asked.has_comeback || member->consumer->is_open ? &comeback : NULL;
+    consume.has_stream_id = consume.has_credit = consume.returns = consume.whole_topic = false;
+    consume.stream_id = consume.credit = (struct span){0};
+    consume.resume = (struct view_list){0};
+    member->state = MEMBER_OPENING;
+    member_ask(member, job, BODY(CONSUME), consume_view_write(&body, &consume));
+}
 
 /* Join the partitions below `count` that have no member yet. */
 static void join(struct consumer *self, struct job *job, const struct topic *topic, uint32_t count)
 {
-    const struct consume_view asked = consume_view(buf_span(&self->consume));
-    const struct comeback_view comeback = {WITH(planned, comeback_view(asked.comeback).planned)};
-    struct view_list resume = self->is_open ? (struct view_list){0} : asked.resume;
+    struct view_list resume =
+        self->is_open ? (struct view_list){0} : consume_view(buf_span(&self->consume)).resume;
     while (self->count < count) {
-        const struct member *member = member_add(self);
-        struct consume_view consume = asked;
-        struct start_view start = {.at = START(FIRST)};
-        char room[NAME_SIZE_MAX];
-        LOCAL_BUF(body);
-        if (view_next_number(&resume, &start.offset) && start.offset != 0) {
-            start.at = START(OFFSET);
-        }
-        if (asked.resume.count != 0 || self->is_open) {
-            consume.start_view = &start;
-        }
-        consume.stream = topic_stream_name(topic, member->partition, room);
-        consume.comeback_view = asked.has_comeback || self->is_open ? &comeback : NULL;
-        consume.has_stream_id = consume.has_credit = consume.returns = consume.whole_topic = false;
-        consume.stream_id = consume.credit = (struct span){0};
-        consume.resume = (struct view_list){0};
-        member_ask(member, job, BODY(CONSUME), consume_view_write(&body, &consume));
+        struct member *member = member_add(self);
+        (void) view_next_number(&resume, &member->resume); /* beyond the list, it stays 0 */
+        member->floor = max_u64(member->resume, 1) - 1;
+        member->is_added = self->is_open;
+        member_join(member, job, topic);
     }
+}
+
+/* Open the channel without the partitions that are slow, and let the away members join again. */
+static void on_join_timer(struct wheel_timer *timer, void *ud)
+{
+    struct consumer *self = ud;
+    const struct session *session = self->fanout->session;
+    struct topic topic = session_topic(session, self->log_group);
+    struct job *job = NULL;
+    if (self->is_leaving || conn_state(session->conn) != CONN_READY) {
+        return;
+    }
+    if (self->opening != NULL && self->opening->refusal.size == 0 && has_open_member(self)) {
+        send_consume_ok(self);
+    }
+    if (!self->is_open) {
+        loop_timer_start(session->frontd->loop, timer, REJOIN_MS);
+        return;
+    }
+    if (topic.count < self->count) {
+        consumer_end(self, (uint32_t) -ERR_STREAM_DELETED, span_of(""));
+        return;
+    }
+    for (uint32_t i = 0; i < self->count; i++) {
+        if (self->members[i]->state == MEMBER_AWAY) {
+            job = job != NULL ? job : consumer_job_new(self, NULL, &JOINING);
+            member_join(self->members[i], job, &topic);
+        }
+    }
+    flow_go_on(self);
+}
+
+/* "Latest" means now, and the client of an in-memory group must learn each partition's floor. */
+static bool needs_all_partitions(const struct consumer *self, const struct consume_view *consume,
+                                 bool has_group)
+{
+    uint32_t at =
+        start_view(consume->has_start ? consume->start : group_spec_view(consume->spec).start).at;
+    return !has_group && consume->resume.count == 0 &&
+           (at == START(LATEST) || (self->is_in_memory && at == START(TIMESTAMP)));
 }
 
 /* What it is about the Consume that needs one partition, or NULL. */
@@ -424,8 +534,16 @@ int whole_consume(const struct whole *whole)
                                          view->body, &whole->topic);
     self->marks =
         session_is_marked(whole->session, view->corr, SESSION_CORR_OWN) ? SESSION_CORR_OWN : 0;
+    bool has_group = catalog_find_group(whole->session->frontd->catalog, whole->topic.first,
+                                        consume.group) != NULL;
+    self->is_in_memory = !has_group && (consume.group.size == 0 || consume.ephemeral);
+    self->needs_all = needs_all_partitions(self, &consume, has_group);
+    self->opening = consumer_job_new(self, view, &JOINING);
     flow_grant(self, consume.credit);
-    join(self, consumer_job_new(self, view, &JOINING), &whole->topic, whole->topic.count);
+    join(self, &self->opening->of.job, &whole->topic, whole->topic.count);
+    if (!self->needs_all) {
+        loop_timer_start(whole->session->frontd->loop, &self->join_timer, OPEN_MS);
+    }
     return 0;
 }
 
@@ -443,6 +561,7 @@ static void adopt(struct fanout *fanout, const struct channel *channel, const st
     take_spec(self, group != NULL ? group->spec : channel->consume.spec);
     self->marks = channel->is_servers_own ? SESSION_CORR_OWN : 0;
     self->is_open = true;
+    self->is_in_memory = channel->is_ephemeral;
     self->credit =
         (struct allowed){(int64_t) credit->granted_messages - (int64_t) credit->delivered_messages,
                          (int64_t) credit->granted_bytes - (int64_t) credit->delivered_bytes};
@@ -587,6 +706,26 @@ static void member_event(struct member *member, struct span bytes)
     send_event(self, group_event_view_write(&body, &event));
 }
 
+/* The member's channel has ended, so its messages come again. An in-memory group has lost its
+ * position, which only the client knows. Without any member, another node may serve it better. */
+static void member_cancelled(struct member *self, const struct cancel_view *cancel)
+{
+    struct consumer *consumer = self->consumer;
+    LOCAL_BUF(event);
+    self->state = MEMBER_CLOSED;
+    flow_void_from(self, 0);
+    if (!is_outage(cancel->code) || consumer->is_in_memory || consumer->is_leaving ||
+        !has_open_member(consumer)) {
+        consumer_end(consumer, cancel->code, cancel->detail);
+        return;
+    }
+    member_event(
+        self,
+        VIEW_WRITE(&event, group_event, .type = self->is_active ? EVENT(STANDBY) : EVENT(REWOUND),
+                   WITH_MESSAGE(range, offset_range, .first = 1, .last = POSITION_OFFSET_MAX)));
+    member_go_away(self);
+}
+
 void member_take(struct member *self, const struct frame_view *frame, const struct slice *batch)
 {
     struct hot_delivery delivery;
@@ -594,9 +733,7 @@ void member_take(struct member *self, const struct frame_view *frame, const stru
         member_event(self, frame->body);
     } else if (frame->field == BODY(CANCEL)) {
         struct cancel_view cancel = cancel_view(frame->body);
-        self->state = MEMBER_CLOSED;
-        flow_void_from(self, 0);
-        consumer_end(self->consumer, cancel.code, cancel.detail);
+        member_cancelled(self, &cancel);
     } else if (frame->field != BODY(DELIVER) || hot_deliver_read(frame->body, &delivery) != 0) {
         return;
     } else if (delivery.last_offset > POSITION_OFFSET_MAX) {

@@ -19,8 +19,11 @@ struct member {
     struct consumer *consumer;
     uint32_t partition;
     uint32_t channel;
-    enum { MEMBER_OPENING, MEMBER_OPEN, MEMBER_CLOSED } state;
-    uint64_t floor; /* at its beginning */
+    /* A member is away while its partition has no leader. It has no channel then. */
+    enum { MEMBER_OPENING, MEMBER_OPEN, MEMBER_AWAY, MEMBER_CLOSED } state;
+    bool is_added;   /* its partition is newer than the consumer */
+    uint64_t resume; /* as in Consume; 0: none */
+    uint64_t floor;  /* at its beginning */
 
     struct allowed credit; /* that logd may still use */
     uint64_t delivered_ms; /* the time of its last delivery; 0: none */
@@ -46,12 +49,17 @@ struct consumer {
     uint32_t count;
     uint32_t jobs; /* it is freed after the last one */
 
-    struct buf first_ok;     /* the ConsumeOk of partition 0 */
+    struct buf first_ok;     /* the ConsumeOk of the lowest partition that has answered */
     struct buf early_events; /* each in field 1; they follow the ConsumeOk */
     bool is_open;            /* the client has got its ConsumeOk */
     bool is_leaving;         /* a Cancel is under way */
     bool is_closed;          /* nothing more may be delivered */
     bool is_cancelled;       /* the client has got its CancelOk */
+    struct joining *opening; /* the job of the client's Consume, until that is answered */
+    struct wheel_timer join_timer;
+    uint32_t modes; /* a bit for each mode and order that a member's group has */
+    bool is_in_memory;
+    bool needs_all; /* to begin: where it starts in a partition cannot be found out later */
     bool is_exclusive;
     bool is_strict;
     uint32_t role; /* the last EVENT_ACTIVE or EVENT_STANDBY that the client got */

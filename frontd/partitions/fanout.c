@@ -1,4 +1,4 @@
-/* fanout: see private.h. Owns the queued frames and the jobs of a session. A later frame of the
+/* fanout: see private.h and job.h. Owns the queued frames and the jobs of a session. A later frame of the
  * client must never overtake a queued one. */
 #include "frontd/partitions/private.h"
 
@@ -16,11 +16,12 @@ struct queued {
     struct frame_view view;
     struct payload *bytes;
     uint64_t window_bytes;
+    enum job_sender sender;
 };
 
 struct asked {
     struct job *job;
-    uint32_t partition;
+    uint32_t tag;
 };
 
 /* --- to the session --- */
@@ -30,7 +31,8 @@ void fanout_wake(struct fanout *self, uint64_t in_ms)
     loop_timer_start(self->session->frontd->loop, &self->timer, in_ms);
 }
 
-static void enqueue(struct fanout *self, struct frame_view view, uint64_t window_bytes)
+static void enqueue(struct fanout *self, struct frame_view view, uint64_t window_bytes,
+                    enum job_sender sender)
 {
     struct payload *bytes = payload_copy(view.body);
     if (bytes == NULL) {
@@ -39,7 +41,8 @@ static void enqueue(struct fanout *self, struct frame_view view, uint64_t window
     }
     struct queued *frame = MEM_NEW(struct queued);
     view.body = payload_span(bytes);
-    *frame = (struct queued){.view = view, .bytes = bytes, .window_bytes = window_bytes};
+    *frame = (struct queued){
+        .view = view, .bytes = bytes, .window_bytes = window_bytes, .sender = sender};
     list_push_back(&self->queue, &frame->of_queue);
     fanout_wake(self, 0);
 }
@@ -53,7 +56,7 @@ static void queued_free(struct queued *frame)
 
 void fanout_tell(struct fanout *self, uint32_t channel, uint32_t type, struct span body)
 {
-    enqueue(self, (struct frame_view){channel, 0, type, body}, 0);
+    enqueue(self, (struct frame_view){channel, 0, type, body}, 0, JOB_OF_CLIENT);
 }
 
 /* The parts of a frame are larger than the frame, which is all that the client has counted. */
@@ -82,7 +85,10 @@ bool fanout_flush(struct fanout *self)
         bool lacks_window =
             frame->window_bytes != 0 &&
             session->publish_bytes > session->frontd->settings->publish_window_bytes;
+        session->is_on_errand = frame->sender == JOB_OF_ERRAND;
+        session->is_own_frame = frame->sender == JOB_OF_SERVER;
         int result = lacks_window ? ERR_AGAIN : self->handle(session, &frame->view, frame->bytes);
+        session->is_on_errand = session->is_own_frame = false;
         if (result == ERR_AGAIN) {
             fanout_wake(self, AGAIN_MS);
             return false;
@@ -160,7 +166,7 @@ static bool take(struct session_tap *tap, const struct frame_view *frame, const 
         buf_append(&job->error, frame->body);
     }
     if (job->kind->on_answer != NULL) {
-        job->kind->on_answer(job, asked->partition, frame, batch);
+        job->kind->on_answer(job, asked->tag, frame, batch);
     }
     mem_free(asked);
     if (--job->open == 0) {
@@ -182,16 +188,16 @@ void *job_new(struct fanout *fanout, const struct frame_view *view, const struct
     return self;
 }
 
-void job_ask(struct job *self, uint32_t partition, uint32_t channel, uint32_t type,
-             struct span body, uint64_t window_bytes)
+void job_ask(struct job *self, uint32_t tag, uint32_t channel, uint32_t type, struct span body,
+             uint64_t window_bytes)
 {
     struct fanout *fanout = self->fanout;
     uint64_t corr = ++fanout->last_corr | CORR_FIRST | self->marks;
     struct asked *asked = MEM_NEW(struct asked);
-    *asked = (struct asked){self, partition};
+    *asked = (struct asked){self, tag};
     (void) hash64_put(fanout->asked, corr, asked); /* the key is new */
     self->open++;
-    enqueue(fanout, (struct frame_view){channel, corr, type, body}, window_bytes);
+    enqueue(fanout, (struct frame_view){channel, corr, type, body}, window_bytes, self->sender);
 }
 
 void job_start(struct job *self)

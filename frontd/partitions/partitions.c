@@ -47,7 +47,7 @@ static const struct rule rules[] = {
 bool session_names_streams(const struct session *session)
 {
     const char *protocol = session->outlet->protocol;
-    return session->is_on_errand || session->mirror != NULL || strcmp(protocol, "kafka") == 0 ||
+    return session->mirror != NULL || strcmp(protocol, "kafka") == 0 ||
            strcmp(protocol, "amqp") == 0 || strcmp(session->client, "railgun-copier") == 0 ||
            (session->is_owner && strcmp(session->client, "pushd") == 0);
 }
@@ -64,9 +64,9 @@ struct topic session_topic(const struct session *session, uint64_t log_group)
     return first != NULL ? topic_begun_by(first) : (struct topic){0};
 }
 
-uint32_t topic_partition_of_key(const struct topic *topic, struct span key)
+uint32_t partition_of_key(struct span key, uint32_t count)
 {
-    return key.size != 0 ? kafka_partition_of_key(key, topic->count) : 0;
+    return key.data != NULL ? kafka_partition_of_key(key, count) : 0;
 }
 
 const char *topic_explain(const struct session *session, const struct topic *topic,
@@ -225,8 +225,9 @@ int partitions_frame(struct session *session, const struct frame_view *view, str
                      partitions_admit_fn *admit, session_handler_fn *handle)
 {
     struct fanout *fanout = (struct fanout *) session->tap;
-    if (fanout != NULL &&
-        (!fanout_flush(fanout) || fanout->job_count >= session->frontd->settings->requests_max)) {
+    bool publishes = view->field == BODY(PUBLISH) || view->field == BODY(TXN);
+    if (fanout != NULL && (!fanout_flush(fanout) || (publishes && fanout->holds_publishes) ||
+                           fanout->job_count >= session->frontd->settings->requests_max)) {
         return ERR_AGAIN;
     }
     struct member *member = fanout != NULL ? hash64_get(fanout->members, view->channel) : NULL;

@@ -3,6 +3,7 @@
 #define FRONTD_PARTITIONS_PRIVATE_H
 
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
@@ -10,6 +11,7 @@
 #include "common/wire/fields.h"
 
 #include "frontd/catalog/topic.h"
+#include "frontd/partitions/job.h"
 #include "frontd/partitions/partitions.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
@@ -33,7 +35,7 @@ static inline void append_number(struct buf *list, uint64_t number)
 
 /* --- fanout.c: passes frames to the session, and takes their answers away from the client --- */
 
-/* A session gets one with its first frame about a whole topic. */
+/* A session gets one with its first job. */
 struct fanout {
     struct session_tap tap; /* first */
     struct session *session;
@@ -46,12 +48,12 @@ struct fanout {
     struct list consumers;
     struct hash64 *members; /* by channel */
     uint32_t last_channel;
-    bool is_sending;  /* to the client */
-    bool must_follow; /* a topic of its consumers has grown */
+    bool is_sending;      /* to the client */
+    bool holds_publishes; /* until moved.c has placed an earlier one */
+    bool must_follow;     /* a topic of its consumers has grown */
     struct wheel_timer timer;
 };
 
-struct fanout *fanout_of(struct session *session, session_handler_fn *handle);
 /* Pass the queued frames. Returns false if some must wait. Never call it from an answer. */
 bool fanout_flush(struct fanout *self);
 /* Let the timer pass them. */
@@ -62,43 +64,6 @@ void fanout_tell(struct fanout *self, uint32_t channel, uint32_t type, struct sp
 void fanout_send(struct fanout *self, const struct frame_view *frame, const struct slice *batch);
 /* Call `handle` with a copy of the frame's body, which it may keep. */
 int fanout_pass_copy(struct session *session, session_handler_fn *handle, struct frame_view view);
-
-/* A job is one request of the client, with the requests that it needs. Its callbacks run inside
- * the session's handlers, so they must only queue frames. */
-struct job;
-struct job_kind {
-    size_t size; /* of the struct that begins with the job */
-    /* One request has its answer, which may be an Error. `batch` is never NULL. Optional. */
-    void (*on_answer)(struct job *job, uint32_t partition, const struct frame_view *answer,
-                      const struct slice *batch);
-    /* All have their answers. Ask more, or wait, or end the job. */
-    void (*on_done)(struct job *job);
-    void (*on_end)(struct job *job); /* optional */
-};
-
-struct job {
-    const struct job_kind *kind;
-    struct fanout *fanout;
-    struct list of_fanout;
-    uint32_t channel; /* these two: of the client's frame */
-    uint64_t corr;
-    uint64_t marks;   /* for the corrs of its requests */
-    uint32_t open;    /* requests without an answer */
-    struct buf error; /* the first Error that a request got */
-};
-
-void *job_new(struct fanout *fanout, const struct frame_view *view, const struct job_kind *kind);
-/* Queue a request. Of the client's publish window, it takes only `window_bytes`. */
-void job_ask(struct job *self, uint32_t partition, uint32_t channel, uint32_t type,
-             struct span body, uint64_t window_bytes);
-/* Call it after the first requests, which may be none. The job may end. */
-void job_start(struct job *self);
-/* End the job: without an answer, with one, or with an Error. No request may be open. */
-void job_end(struct job *self);
-void job_answer(struct job *self, uint32_t type, struct span body);
-void job_fail(struct job *self, int error, const char *detail);
-/* If a request has failed, end the job with its Error, and return true. */
-bool job_has_failed(struct job *self);
 
 /* --- partitions.c --- */
 
@@ -127,6 +92,79 @@ bool session_must_name_partition(const struct session *session);
 /* The topic that a job has begun with; its count is 0 if it is gone. */
 struct topic session_topic(const struct session *session, uint64_t log_group);
 
+/* --- elsewhere.c --- */
+
+/* Its requests have one of these bits in their tags. */
+#define TAG_OF_KEYS (UINT32_C(1) << 31)
+#define TAG_OF_KEY  (UINT32_C(1) << 30)
+
+/* Zeroed: it has no keys. */
+struct elsewhere {
+    struct sought {
+        struct span key;
+        uint32_t partition; /* this one is not searched */
+        uint64_t number;    /* for the caller */
+    } * *keys;
+    size_t count;
+    size_t capacity;
+    struct hash *by_key;
+    uint32_t partitions;
+    size_t next; /* question */
+};
+
+/* The newest record of a sought key in one partition. */
+struct found {
+    const struct sought *sought;
+    uint32_t partition;
+    uint64_t offset;
+    uint64_t ts_us;
+    bool is_null;
+};
+
+/* `key` must stay valid. If it was added before, nothing happens. */
+void elsewhere_add(struct elsewhere *self, struct span key, uint32_t partition, uint64_t number);
+void elsewhere_ask(struct elsewhere *self, struct job *job, const struct topic *topic);
+/* Take a ReadOk with one of the tags above. Returns true if it has set *ret_found. */
+bool elsewhere_take(struct elsewhere *self, struct job *job, const struct topic *topic,
+                    uint32_t tag, const struct frame_view *answer, const struct slice *batch,
+                    struct found *ret_found);
+void elsewhere_release(struct elsewhere *self);
+
+/* --- newest.c --- */
+
+/* Of two records with the same time, that of the lower partition counts as the newer one. */
+static inline bool is_newer_record(uint64_t ts_us, uint32_t partition, uint64_t than_us,
+                                   uint32_t than_partition)
+{
+    return ts_us != than_us ? ts_us > than_us : partition < than_partition;
+}
+
+static inline uint64_t page_first_time(const struct read_ok_view *page)
+{
+    struct view_list times = page->times;
+    struct span mark = {0};
+    (void) view_next_bytes(&times, &mark); /* a record has a time */
+    return time_mark_view(mark).ts_us;
+}
+
+/* Zeroed: it has no page. */
+struct newest {
+    struct elsewhere elsewhere;
+    struct page_record *records;
+    uint32_t count;
+    uint32_t partition;
+    bool has_outdated;
+};
+
+/* Look for the keys of this ReadOk in the other partitions. `batch` must stay valid. */
+void newest_begin(struct newest *self, struct job *job, const struct topic *topic,
+                  uint32_t partition, struct span meta, struct span batch);
+/* Returns whether the found record is newer than the page's. */
+bool newest_outdates(struct newest *self, const struct found *found);
+/* Take the outdated records out of the page. Returns false if there is no memory. */
+bool newest_rewrite(const struct newest *self, struct buf *meta, struct slice *batch);
+void newest_release(struct newest *self);
+
 /* --- the other files --- */
 
 whole_fn whole_publish;
@@ -137,8 +175,24 @@ whole_fn whole_consume;
 
 /* Send `body` instead of the client's Publish, and pass its answer on. */
 int publish_pass(struct fanout *fanout, const struct frame_view *view, struct span body);
-/* The partition for a record with this key. */
-uint32_t topic_partition_of_key(const struct topic *topic, struct span key);
+/* The partition for a record's key. As in Kafka, an empty key is a key, unlike an absent one. */
+uint32_t partition_of_key(struct span key, uint32_t count);
+
+/* What the records of a batch mean for its partitions. */
+struct placing {
+    uint32_t partition; /* of the first record */
+    uint64_t records;
+    bool is_spread;
+    bool has_keys;
+    bool has_ids; /* these two: among the records with keys */
+    bool has_tombstones;
+};
+/* Publish each record in its partition, and answer the client's `view`. `places` has the partitions;
+ * NULL: those of the keys. */
+void publish_spread(struct fanout *fanout, const struct frame_view *view, const struct topic *topic,
+                    struct publish_view publish, const uint32_t *places);
+/* Take the client's Publish if other partitions than those of its keys have to be asked first. */
+bool moved_takes(const struct whole *whole, const struct placing *placing);
 
 /* Handle a Txn that is not on the channel of a whole topic. */
 int commit_frame(struct session *session, const struct frame_view *view, struct payload *owner,

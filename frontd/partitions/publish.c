@@ -193,35 +193,46 @@ static void ask_partition(struct job *job, const struct topic *topic, uint32_t p
             publish.batch.size);
 }
 
-static void spread(const struct whole *whole, struct publish_view publish)
+static bool is_one_place(struct span batch, const uint32_t *places)
+{
+    struct batch_record record;
+    size_t i = 0;
+    while (batch_next(&batch, &record) == 1) {
+        if (places[i++] != places[0]) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void publish_spread(struct fanout *fanout, const struct frame_view *view, const struct topic *topic,
+                    struct publish_view publish, const uint32_t *places)
 {
     static const struct job_kind kind = {sizeof(struct spreading), spreading_answer, spreading_done,
                                          spreading_end};
-    struct spreading *self = job_new(fanout_of(whole->session, whole->handle), whole->view, &kind);
+    if (places != NULL && is_one_place(publish.batch, places)) {
+        ask_partition(job_new(fanout, view, &PASSING), topic, places[0], publish);
+        return;
+    }
+    struct spreading *self = job_new(fanout, view, &kind);
     struct span rest = publish.batch;
-    self->count = whole->topic.count;
+    self->count = topic->count;
     self->shares = MEM_NEW_ARRAY(self->count, struct share);
     self->may_repeat = publish.needs_dedup;
     for (struct batch_record record; batch_next(&rest, &record) == 1;) {
-        uint32_t partition = topic_partition_of_key(&whole->topic, record.key);
+        uint32_t partition =
+            places != NULL ? *places++ : partition_of_key(record.key, topic->count);
         buf_append(&self->places, span_make(&partition, sizeof(partition)));
         pb_append_bytes(&self->shares[partition].bytes, RECORD_BATCH__RECORDS, record.raw);
     }
     for (uint32_t i = 0; i < self->count; i++) {
         publish.batch = buf_span(&self->shares[i].bytes);
         if (publish.batch.size != 0) {
-            ask_partition(&self->job, &whole->topic, i, publish);
+            ask_partition(&self->job, topic, i, publish);
             buf_release(&self->shares[i].bytes);
         }
     }
 }
-
-struct placing {
-    uint32_t partition; /* of the first record */
-    uint64_t records;
-    bool is_spread;
-    bool has_keys;
-};
 
 /* Returns false if the batch is malformed. */
 static bool place(const struct topic *topic, struct span batch, struct placing *ret_placing)
@@ -229,10 +240,12 @@ static bool place(const struct topic *topic, struct span batch, struct placing *
     struct placing placing = {0};
     int result = 0;
     for (struct batch_record record; (result = batch_next(&batch, &record)) == 1;) {
-        uint32_t partition = topic_partition_of_key(topic, record.key);
+        uint32_t partition = partition_of_key(record.key, topic->count);
         placing.partition = placing.records++ == 0 ? partition : placing.partition;
         placing.is_spread |= partition != placing.partition;
-        placing.has_keys |= record.key.size != 0;
+        placing.has_keys |= record.key.data != NULL;
+        placing.has_ids |= record.key.data != NULL && record.id.size != 0;
+        placing.has_tombstones |= record.key.size != 0 && record.is_null;
     }
     *ret_placing = placing;
     return result == 0;
@@ -281,8 +294,12 @@ int whole_publish(const struct whole *self)
     if (result != 0) {
         return result < 0 ? result : 0;
     }
+    if (moved_takes(self, &placing)) {
+        return 0;
+    }
     if (placing.is_spread) {
-        spread(self, publish);
+        publish_spread(fanout_of(self->session, self->handle), self->view, &self->topic, publish,
+                       NULL);
     } else {
         ask_partition(job_new(fanout_of(self->session, self->handle), self->view, &PASSING),
                       &self->topic, placing.partition, publish);

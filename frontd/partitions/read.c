@@ -3,7 +3,8 @@
  *
  * Reading goes in rounds. A survey asks all partitions where they end. Then they take turns with
  * their pages, until each has reached that end. For one key, each Read is a survey that fetches
- * the pages, too: only their times tell which partition has the oldest or the newest record. */
+ * the pages, too: only their times tell which partition has the oldest or the newest record.
+ * With `last_per_key` for all keys, a page is then compared with the other partitions (newest.c). */
 #include "frontd/partitions/private.h"
 
 #include "frontd/stream/ends.h"
@@ -13,6 +14,7 @@ enum {
     LOOK_MS = 1000, /* a waiting Read looks for new partitions so often */
     POLL_MS = 100,  /* and for records, if a logd does not tell of them */
     CURSOR_VERSION = 1,
+    COMPARED_RECORDS_MAX = 2048, /* of a page whose keys all other partitions are asked for */
 };
 
 #define START(name) RAILGUN__START__AT__AT_##name
@@ -43,6 +45,7 @@ struct reading {
     uint32_t partition;
     struct buf page;
     struct slice batch;
+    struct newest newest;
 };
 
 /* --- the cursor --- */
@@ -96,6 +99,11 @@ static bool is_for_key(const struct reading *self)
     return self->read.has_key;
 }
 
+static bool compares_pages(const struct reading *self)
+{
+    return self->read.last_per_key && !is_for_key(self);
+}
+
 static void ask(struct reading *self, const struct topic *topic, uint32_t partition)
 {
     char room[NAME_SIZE_MAX];
@@ -108,6 +116,9 @@ static void ask(struct reading *self, const struct topic *topic, uint32_t partit
                                   .max_bytes = 1,
                                   .takes_skips = true,
                                   .uncommitted = read.uncommitted};
+    } else if (compares_pages(self) &&
+               (read.max_records == 0 || read.max_records > COMPARED_RECORDS_MAX)) {
+        read.max_records = COMPARED_RECORDS_MAX;
     }
     read.stream = topic_stream_name(topic, partition, room);
     read.start_view = start.offset != 0 ? &start : NULL;
@@ -203,31 +214,41 @@ static void wait_for_records(struct reading *self, const struct topic *topic, ui
 
 /* --- answers --- */
 
-static uint64_t time_of(const struct read_ok_view *page)
-{
-    struct view_list times = page->times;
-    struct span mark = {0};
-    (void) view_next_bytes(&times, &mark); /* a record has a time */
-    return time_mark_view(mark).ts_us;
-}
-
 /* Does this page with records go to the client, rather than the one that is kept? */
-static bool is_better(const struct reading *self, const struct read_ok_view *page)
+static bool is_better(const struct reading *self, uint32_t partition,
+                      const struct read_ok_view *page)
 {
     struct read_ok_view kept = read_ok_view(buf_span(&self->page));
     return self->batch.bytes.size == 0 ||
-           (self->read.last_per_key ? time_of(page) > time_of(&kept)
-                                    : time_of(page) < time_of(&kept));
+           (self->read.last_per_key ? is_newer_record(page_first_time(page), partition,
+                                                      page_first_time(&kept), self->partition)
+                                    : page_first_time(page) < page_first_time(&kept));
+}
+
+static void take_comparison(struct reading *self, uint32_t tag, const struct frame_view *answer,
+                            const struct slice *batch)
+{
+    struct topic topic = session_topic(self->job.fanout->session, self->log_group);
+    struct found found;
+    if (elsewhere_take(&self->newest.elsewhere, &self->job, &topic, tag, answer, batch, &found) &&
+        newest_outdates(&self->newest, &found)) {
+        struct place *place = &self->places[found.partition];
+        place->end = max_u64(place->end, found.offset + 1); /* or the key would be missing */
+    }
 }
 
 static void on_answer(struct job *job, uint32_t partition, const struct frame_view *answer,
                       const struct slice *batch)
 {
     struct reading *self = (struct reading *) job;
-    struct place *place = &self->places[partition];
     if (answer->field != BODY(READ_OK)) {
         return;
     }
+    if ((partition & (TAG_OF_KEYS | TAG_OF_KEY)) != 0) {
+        take_comparison(self, partition, answer, batch);
+        return;
+    }
+    struct place *place = &self->places[partition];
     struct read_ok_view page = read_ok_view(answer->body);
     bool is_probe = self->is_survey && !is_for_key(self);
     bool has_records = page.count != 0 && !is_probe;
@@ -241,7 +262,8 @@ static void on_answer(struct job *job, uint32_t partition, const struct frame_vi
     /* An older value of the key is passed. Other records stay until the client gets them. */
     place->next = page.count == 0 || (has_records && self->read.last_per_key) ? page.next_offset
                                                                               : page.base_offset;
-    if (has_records ? is_better(self, &page) : self->batch.bytes.size == 0 && page.count == 0) {
+    if (has_records ? is_better(self, partition, &page)
+                    : self->batch.bytes.size == 0 && page.count == 0) {
         self->partition = partition;
         buf_set(&self->page, answer->body);
         slice_release(&self->batch);
@@ -292,6 +314,14 @@ static void on_done(struct job *job)
     } else if (self->has_missed_deletion) {
         job_fail(job, ERR_OUT_OF_RANGE,
                  "the reader may have missed a deletion, whose tombstone is gone: read all again");
+    } else if (has_records && compares_pages(self) && self->newest.records == NULL) {
+        topic.count = self->count; /* the cursor has no place in partitions that are just new */
+        newest_begin(&self->newest, job, &topic, self->partition, buf_span(&self->page),
+                     self->batch.bytes);
+        job_start(job);
+    } else if (self->newest.has_outdated &&
+               !newest_rewrite(&self->newest, &self->page, &self->batch)) {
+        job_fail(job, ERR_OVERLOADED, "out of memory");
     } else if (self->is_survey && !has_records && next_in_turn(self) != self->count) {
         go_on(self);
     } else if (self->is_survey && !has_records && now_ms < self->until_ms &&
@@ -306,6 +336,7 @@ static void on_end(struct job *job)
 {
     struct reading *self = (struct reading *) job;
     stop_waiting(self);
+    newest_release(&self->newest);
     mem_free(self->places);
     buf_release(&self->bytes);
     buf_release(&self->page);
@@ -332,7 +363,7 @@ static const char *read_problem(const struct read_view *read)
         return at == START(OFFSET) ? "a read from an offset" : "a read of the last records";
     }
     if (read->count_matches || read->has_reaches_ms || read->highest || read->last_before != 0 ||
-        read->held_count != 0) {
+        read->held_count != 0 || read->sought_keys.count != 0) {
         return "such a search";
     }
     return read->whole_topic || (read->has_key && read->last_per_key) ? NULL : "this client";

@@ -48,12 +48,17 @@ struct splitting {
     struct reporting *job; /* NULL: the client wants no answer */
 };
 
+static bool has_joined(const struct member *member)
+{
+    return member->state != MEMBER_OPENING && member->state != MEMBER_AWAY;
+}
+
 /* Turn the positions into offsets. Returns the frame of their member, or NULL if there is none. */
 static struct buf *body_for(struct splitting *self, struct offset_range_view *range)
 {
     const struct consumer *consumer = self->consumer;
     uint64_t partition = position_partition(range->first);
-    if (partition < consumer->count && consumer->members[partition]->state != MEMBER_OPENING &&
+    if (partition < consumer->count && has_joined(consumer->members[partition]) &&
         position_partition(range->last) == partition) {
         range->first = position_offset(range->first);
         range->last = position_offset(range->last);
@@ -191,6 +196,10 @@ int reports_commit(struct consumer *self, const struct frame_view *view)
                               COMMIT_SPANS_PARTITIONS);
     }
     const struct member *member = self->members[partition];
+    if (!has_joined(member)) {
+        return session_refuse(self->fanout->session, view, ERR_STALE_DELIVERY,
+                              "the partition's leader was lost: its messages come again");
+    }
     return commit_send(self->fanout, view, member->channel,
                        VIEW_WRITE(&inputs, txn, .epoch = member->epoch));
 }

@@ -19,6 +19,7 @@
 #include "frontd/stream/channel.h"
 #include "frontd/stream/memory_group.h"
 #include "frontd/stream/to_logd.h"
+#include "frontd/stream/topic_pause.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
@@ -102,14 +103,19 @@ static bool consume_differs(const struct session *self, const struct consume_vie
     return true;
 }
 
+static const struct catalog_stream *first_partition(const struct session *self,
+                                                    const struct catalog_stream *stream)
+{
+    const struct list_topics topics = {self, self->frontd->catalog, .namespace_ = self->namespace_};
+    return list_topics_find(&topics, stream).first;
+}
+
 /* The group of this name in partition 0 of the stream's Kafka topic, or NULL. */
 static const struct catalog_group *find_model(const struct session *self,
                                               const struct catalog_stream *stream, struct span name)
 {
-    struct catalog *catalog = self->frontd->catalog;
-    const struct list_topics topics = {self, catalog, .namespace_ = self->namespace_};
     const struct catalog_group *model =
-        catalog_find_group(catalog, list_topics_find(&topics, stream).first, name);
+        catalog_find_group(self->frontd->catalog, first_partition(self, stream), name);
     return model != NULL && auth_may(self, &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM,
                                                                 model->stream, name})
                ? model
@@ -275,7 +281,10 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
                      credit_bytes_granted(credit->messages, credit->has_bytes, credit->bytes));
     }
     channel->is_ephemeral = group == NULL && memory_group_is_wanted(consume);
-    if ((group != NULL && !lacks_level(frontd, consume)) || channel->is_ephemeral) {
+    if (group != NULL && model != NULL && model->created_us < stream->created_us &&
+        !lacks_level(frontd, consume)) {
+        topic_pause_then_attach(channel, first_partition(self, stream));
+    } else if ((group != NULL && !lacks_level(frontd, consume)) || channel->is_ephemeral) {
         channel_attach(channel);
     } else {
         LOCAL_BUF(spec);

@@ -1,6 +1,5 @@
-/* errand: a client's request that frontd carries out with several frames of its own. The frames go
- * through the client's session, so its rights and the audit log apply to each. The client gets one
- * answer.
+/* errand: a job (frontd/partitions/job.h) for an administrative request. The client's rights and
+ * the audit log apply to each of its frames, and the client gets one answer.
  *
  * An errand works in steps. A step asks, and names the next step, which runs when all answers are
  * there. The last step answers the client. */
@@ -24,22 +23,11 @@ struct errand {
     struct session *session;
     struct errand_answer *answers; /* to the previous step, in the order of its questions */
     size_t answer_count;
-    /* the rest is private */
-    struct request *request; /* the client's */
-    errand_step_fn *next;
-    errand_step_fn *release;
-    struct errand_frame **frames; /* of this step */
-    size_t frame_count;
-    size_t frame_capacity;
-    size_t passed;
-    size_t answered;
-    uint64_t blocked_since_ms; /* 0: the session takes frames */
-    struct wheel_timer timer;
-    struct list of_session;
+    struct errand_job *job; /* private */
 };
 
 /* Open the request in `view`. `self` is zeroed, and from mem_new. Returns like session_query. After
- * 0, `first` runs soon, and the errand frees itself at its end, after a call of `release`. */
+ * 0, `first` has run. The errand frees itself at its end, after a call of `release`. */
 int errand_begin(struct errand *self, struct session *session, const struct frame_view *view,
                  errand_step_fn *first, errand_step_fn *release);
 
@@ -50,8 +38,5 @@ void errand_then(struct errand *self, errand_step_fn *next);
 /* `type` may be that of Error. */
 void errand_reply(struct errand *self, uint32_t type, struct span body);
 void errand_fail(struct errand *self, int error, const char *detail);
-
-/* End the errands of a session that closes. */
-void errands_session_closed(struct session *session);
 
 #endif

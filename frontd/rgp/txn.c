@@ -40,7 +40,7 @@ static int find_stream(struct session *self, const struct frame_view *view, stru
 
 /* Append the LogTarget. */
 static int check_target(struct session *self, const struct frame_view *view,
-                        const struct txn_output *output, struct buf *meta)
+                        const struct output_view *output, struct buf *meta)
 {
     const struct catalog_stream *stream = NULL;
     struct rules_wish wish = {.verb = ACCESS_PUB, .kind = RULES_STREAM, .name = output->stream};
@@ -146,9 +146,12 @@ static int txn_pass(struct session *self, const struct frame_view *view, struct 
     struct request *request = NULL;
     int result = view->channel != 0 ? find_channel(self, view, &channel)
                                     : find_source(self, view, txn, meta, &source);
-    for (uint32_t i = 0; result == 0 && i < txn->output_count; i++) {
+    struct view_list outputs = txn->outputs;
+    struct output_view output;
+    for (uint32_t i = 0; result == 0 && view_next_message(&outputs, &output_view_type, &output);
+         i++) {
         self->output_at_fault = i + 1;
-        result = check_target(self, view, &txn->outputs[i], meta);
+        result = check_target(self, view, &output, meta);
         self->output_at_fault = 0;
     }
     result = result == 0 ? session_query(self, view, session_pass_change, &request) : result;

@@ -39,6 +39,22 @@ static int dedup_put_id(const struct stream *stream, struct span id, struct buf 
     return 0;
 }
 
+static int dedup_put_known(const struct stream *stream, struct view_list ids, struct buf *meta)
+{
+    LOCAL_BUF(knows);
+    for (struct span id; view_next_bytes(&ids, &id);) {
+        struct ids_entry entry;
+        struct ids_key key = ids_key_make(ids_salt(stream->ids), id);
+        int known = ids_find(stream->ids, &key, &entry);
+        if (known < 0) {
+            return known;
+        }
+        buf_append_byte(&knows, known == 1);
+    }
+    VIEW_WRITE(meta, dedup_ok, .knows = buf_span(&knows));
+    return 0;
+}
+
 static void dedup_show(struct stream *stream, struct bus_message *message,
                        const struct dedup_view *dedup)
 {
@@ -50,7 +66,8 @@ static void dedup_show(struct stream *stream, struct bus_message *message,
         ids_expire(stream->ids, stream_now_us(stream));
         ids_account(stream->ids);
         ids_append_numbers(stream->ids, meta);
-        error = dedup->has_id ? dedup_put_id(stream, dedup->id, meta) : 0;
+        error = dedup->has_id ? dedup_put_id(stream, dedup->id, meta)
+                              : dedup_put_known(stream, dedup->sought_ids, meta);
     }
     if (error != 0) {
         answer_status(logd, message->ticket, error);

@@ -66,7 +66,7 @@ def check_homes(node: Node, topic: str, count: int) -> None:
 def test_only_an_option_destroys_something_in_several_partitions(node: Node) -> None:
     fill(node, "purged")
     purge = "stream purge purged --yes purged"
-    for line in purge, "stream delete purged --yes purged --now", "del purged k0":
+    for line in purge, "stream delete purged --yes purged --now":
         assert "all 4 partitions of 'purged'? Then add --all-partitions" in person(node, line, 2)
         assert ALL in script(node, line, 2).stderr
     assert values(node, "purged") == VALUES
@@ -145,7 +145,8 @@ def test_keys_go_where_kafka_puts_them_and_are_found_anywhere(node: Node) -> Non
         out.send("keyed", b"theirs", b"k0", partition=(home + 1) % 3).get()
     assert person(node, "get keyed k0") == "theirs\n"
     assert len(person(node, "keys keyed").split()) == 60
-    assert result(node, f"del keyed k0 {ALL}")["partitions"] == 2
+    assert result(node, "del keyed k0")["partition"] == home
+    assert "k0" not in person(node, f"keys keyed --partition {(home + 1) % 3}").split()
     assert "k0" not in person(node, "keys keyed").split()
 
 

@@ -10,8 +10,8 @@ from rights_native import Link, decode
 from whole_topic_test import KEYS, SHIFT, Consumer, batch, grow, publish, read
 
 
-def is_stored(link: Link, text: str) -> bool:
-    return "publish_ok" in publish(link, "orders", batch(text))
+def is_stored(link: Link, text: str, stream: str = "orders") -> bool:
+    return "publish_ok" in publish(link, stream, batch(text))
 
 
 def store(link: Link, texts: list[str]) -> None:
@@ -50,7 +50,35 @@ def check(cluster: Cluster) -> None:
     assert set(read(Link(node, token), "orders")[0]) == set(seen) == {*before, *during, *after}
 
 
+def check_lost_partition(cluster: Cluster) -> None:
+    """The other partitions go on, also for a new consumer, and the lost one comes back."""
+    node = cluster.nodes[0]
+    token = re.findall(r"rgt1[^@]*", node.adminctl("user", "add", "lone", "--role=operator"))[0]
+    cluster.nodes[2].adminctl("stream", "ensure", "lone", "--replicas", "1")  # on that node
+    grow(node, "lone", 3)
+    link = Link(node, token)
+    consumers = [Consumer(node, "lone", "early", token)]
+
+    def send_and_take(streams: list[str]) -> None:
+        for name in streams:
+            wait_for(partial(is_stored, link, name, name))
+        for consumer in consumers:
+            consumer.grant(len(streams))
+            taken = consumer.take(len(streams))
+            assert sorted(text for _, text in taken) == streams
+            consumer.ack(taken)
+
+    with cluster.kill(2):
+        while "group_event" not in (frame := consumers[0].receive()):
+            assert "cancel" not in frame, frame
+        consumers += [Consumer(node, "lone", "late", token), Consumer(node, "lone", "", token)]
+        send_and_take(["lone._p1", "lone._p2"])
+    send_and_take(["lone._p0"])
+
+
 if __name__ == "__main__" and enter_network():
     with ExitStack() as stack:
-        check(Cluster(stack))
-    print("1 passed, 0 failed")
+        nodes = Cluster(stack)
+        check(nodes)
+        check_lost_partition(nodes)
+    print("2 passed, 0 failed")
