@@ -14,11 +14,13 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/topic.h"
+#include "common/base/str.h"
 #include "common/daemon/freshness.h"
 #include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/report.h"
 #include "common/gateways/jet_domain.h"
+#include "common/schedule/zone.h"
 #include "common/run/advertise.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
@@ -592,8 +594,13 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
 static void frontd_list_files(const void *values, struct buf *out)
 {
     const struct settings *settings = values;
-    const char *files[] = {settings->tls_certificate, settings->tls_key, settings->tls_client_ca,
-                           settings->oidc.ca_file, discovery_file(&settings->oidc)};
+    const char *zones = zone_data_folder(); /* a file stands for all of its folder */
+    const char *files[] = {settings->tls_certificate,
+                           settings->tls_key,
+                           settings->tls_client_ca,
+                           settings->oidc.ca_file,
+                           discovery_file(&settings->oidc),
+                           zones[0] != '\0' ? STR_FORMAT(PATH_MAX, "%s/./Europe", zones) : NULL};
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         buf_append_text(out, or_empty(files[i]));
         buf_append_byte(out, '\0');

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -132,12 +133,13 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
                             "split it: leave out --format raw",
                             first_with_newline, stream);
     } else if (result != CTL_OK && printing.next != 0 && printing.next < printing.to) {
-        const char *named =
-            STR_FORMAT(300, "%s --partition %" PRIu32, ctl->partitions->topic, partition);
-        buf_printf(
-            &self->remedy, ". To continue: adminctl stream export %s%s --from %" PRIu64 "%s%s",
-            printing.has_partition ? named : stream, self->json ? "" : " --format raw",
-            printing.next, self->path != NULL ? " >> " : "", or_empty(self->file.incomplete));
+        buf_printf(&self->remedy, ". To continue: %s%s%s",
+                   HINT("adminctl stream export %s %-s %-s --from %" PRIu64,
+                        printing.has_partition ? ctl->partitions->topic : stream,
+                        printing.has_partition ? HINT("--partition %u", partition) : "",
+                        self->json ? "" : "--format raw", printing.next),
+                   self->path != NULL ? " " : "",
+                   self->path != NULL ? HINT(">> %s", or_empty(self->file.incomplete)) : "");
     }
     rg_reader_close(&reader);
     return result;
@@ -291,17 +293,17 @@ static int stream_import(struct ctl *ctl)
         uint64_t stored = pub.stored_line != 0 ? pub.stored_line : pub.skip;
         if (pub.unknown > 0) {
             ctl_note("line %" PRIu64 " and the next %" PRIu64 " may be stored. To see the newest "
-                     "record: adminctl read %s --from -1",
+                     "record: %s",
                      pub.failed_line, pub.unknown - 1,
-                     pub.has_turned ? pub.partition_name : pub.stream);
+                     HINT("adminctl read %s --from -1",
+                          pub.has_turned ? pub.partition_name : pub.stream));
         }
         if (result != 0 && stored > 0) {
-            bool has_dash = pub.stream[0] == '-' || (path[0] == '-' && path[1] != '\0');
-            ctl_note("%" PRIu64 " lines are stored. To continue after them: adminctl stream "
-                     "import%s%s --skip %" PRIu64 " %s%s %s",
-                     stored, pub.is_json ? "" : " --format raw",
-                     chosen->is_whole ? " --all-partitions" : "", stored, has_dash ? "-- " : "",
-                     ctl->arguments[0], path);
+            ctl_note("%" PRIu64 " lines are stored. To continue after them: %s", stored,
+                     HINT("adminctl stream import %-s %-s --skip %" PRIu64 " %s %s",
+                          pub.is_json ? "" : "--format raw",
+                          chosen->is_whole ? "--all-partitions" : "", stored, ctl->arguments[0],
+                          path));
         }
     }
     pub_close(&lines);

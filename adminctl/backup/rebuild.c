@@ -7,6 +7,7 @@
 #include "common/base/causes.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/minmax.h"
 #include "common/gateways/gateway_state.h"
 #include "common/wire/client.view.h"
@@ -68,9 +69,9 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
     if (result == 0) {
         const char *other = ctl->namespace_;
         ctl_note("stream '%s' had five replicas, which need five nodes and level 3. When the "
-                 "cluster has them: adminctl %s%s%sstream set %s --replicas 5",
-                 stream, other != NULL ? "-N " : "", or_empty(other), other != NULL ? " " : "",
-                 stream);
+                 "cluster has them: %s",
+                 stream,
+                 HINT("adminctl %-s stream set %s --replicas 5", HINT_NAMESPACE(other), stream));
     }
     return result;
 }
@@ -206,9 +207,9 @@ int rebuild_check_topic(struct ctl *ctl, const char *stream, const struct backup
     *ret_is_whole = count == 1 || census.missing == 0;
     if (result == 0 && !*ret_is_whole) {
         ctl_note("warning: the Kafka topic '%s' does not work yet: %u of its %u partitions are "
-                 "missing. Restore them as '%s' and so on, or add them without records: adminctl "
-                 "stream ensure %s --partitions %u",
-                 stream, census.missing, count, PARTITION_NAME(stream, 1), stream, count);
+                 "missing. Restore them as '%s' and so on, or add them without records: %s",
+                 stream, census.missing, count, PARTITION_NAME(stream, 1),
+                 HINT("adminctl stream ensure %s --partitions %u", stream, count));
     }
     return result;
 }

@@ -7,6 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/label.h"
 #include "common/base/mem.h"
 #include "common/gateways/amqp_names.h"
@@ -181,10 +182,10 @@ static int check_names(struct restore *self)
         if (((spec->restored_end != 0 || part->is_open) &&
              spec->restored_end != part->backup.next_offset) ||
             (i == 0 && stored_partitions(spec) != self->count)) {
-            return ctl_refuse(ERR_DIFFERS,
-                              "stream '%s' is not from this backup. To begin again: adminctl "
-                              "stream delete %s --all-partitions --now --yes %s",
-                              part->stream, topic, topic);
+            return ctl_refuse(
+                ERR_DIFFERS, "stream '%s' is not from this backup. To begin again: %s",
+                part->stream,
+                HINT("adminctl stream delete %s --all-partitions --now --yes %s", topic, topic));
         }
     }
     return 0;
@@ -269,10 +270,10 @@ static int choose_max_age(struct restore *self)
                  TIME_TEXT((now_ms - limit_ms) * 1000), DURATION_TEXT(limit_ms));
     } else if (limit_ms != 0) {
         ctl_note("warning: all records of the backup are older than its max_age (%s). So that they "
-                 "do not expire at once, the stream gets no max_age. To set it again: adminctl "
-                 "stream set %s max_age_ms=%" PRIu64 " --allow-data-loss%s",
-                 DURATION_TEXT(limit_ms), self->parts[0].stream, limit_ms,
-                 self->count > 1 ? " --all-partitions" : "");
+                 "do not expire at once, the stream gets no max_age. To set it again: %s",
+                 DURATION_TEXT(limit_ms),
+                 HINT("adminctl stream set %s max_age_ms=%" PRIu64 " --allow-data-loss %-s",
+                      self->parts[0].stream, limit_ms, self->count > 1 ? "--all-partitions" : ""));
         for (uint32_t i = 0; i < self->count; i++) {
             if (rebuild_max_age_ms(&self->parts[i].backup) != 0) {
                 self->parts[i].backup.spec->max_age_ms = 0;
@@ -327,9 +328,10 @@ static int build(struct restore *self)
     result = result == 0 ? each_closed(self, "opened stream", true, open_part) : result;
     if (result != 0 && self->count > 1 && !uuid_is_nil(&self->parts[0].stream_id)) {
         ctl_note("'%s' is not complete, and stays closed until you repeat the command. To give up: "
-                 "adminctl stream delete %s --all-partitions --yes %s%s%s",
-                 topic, topic, topic, self->from.ctl->namespace_ != NULL ? " -N " : "",
-                 or_empty(self->from.ctl->namespace_));
+                 "%s",
+                 topic,
+                 HINT("adminctl stream delete %s --all-partitions --yes %s %-s", topic, topic,
+                      HINT_NAMESPACE(self->from.ctl->namespace_)));
     }
     return result;
 }
@@ -373,8 +375,9 @@ static void pause_relay(struct restoring *part, const char *namespace_)
         backup->groups[i].paused |= strcmp(backup->groups[i].name, AMQP_RELAY_GROUP) == 0;
     }
     ctl_note("warning: dead letters and delayed messages will wait. When all queues are restored, "
-             "run: adminctl group resume " AMQP_RELAY_STREAM " " AMQP_RELAY_GROUP "%s%s",
-             namespace_ != NULL ? " -N " : "", or_empty(namespace_));
+             "run: %s",
+             HINT("adminctl group resume %s %s %-s", AMQP_RELAY_STREAM, AMQP_RELAY_GROUP,
+                  HINT_NAMESPACE(namespace_)));
 }
 
 static int restore_run(struct restore *self)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
@@ -187,10 +188,10 @@ static int continue_stream(struct restoring *self)
         }
         self->next = info->next_offset;
         if (result == 0 && !is_same) {
-            result = ctl_refuse(ERR_DIFFERS,
-                                "another backup is being restored to stream '%s'. To begin again: "
-                                "adminctl stream delete %s --now --yes %s",
-                                self->stream, self->stream, self->stream);
+            result = ctl_refuse(
+                ERR_DIFFERS, "another backup is being restored to stream '%s'. To begin again: %s",
+                self->stream,
+                HINT("adminctl stream delete %s --now --yes %s", self->stream, self->stream));
         }
     }
     if (result == 0 && info->spec != NULL &&

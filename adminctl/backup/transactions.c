@@ -6,6 +6,7 @@
 #include <poll.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
@@ -66,8 +67,8 @@ static int await_end(struct ctl *ctl, const char *stream, uint64_t end, uint64_t
             return ctl_refuse(ERR_TIMEOUT,
                               "an open transaction holds back the offsets %" PRIu64 " to %" PRIu64
                               " of stream '%s'. Repeat the command when the transaction has "
-                              "ended, or raise --timeout. `adminctl stream info %s` shows it",
-                              stable, end - 1, stream, stream);
+                              "ended, or raise --timeout. `%s` shows it",
+                              stable, end - 1, stream, HINT("adminctl stream info %s", stream));
         }
     }
     return 0;
@@ -122,9 +123,8 @@ int transactions_await_outputs(struct ctl *ctl, const struct backup *backup)
             return ctl_refuse(ERR_TIMEOUT,
                               "outputs of transactions wait in stream '%s', and their inputs may "
                               "be removed, so no file would have them. Repeat the command when "
-                              "the outputs are stored. `adminctl stream info %s` says why they "
-                              "wait",
-                              backup->name, backup->name);
+                              "the outputs are stored. `%s` says why they wait",
+                              backup->name, HINT("adminctl stream info %s", backup->name));
         }
     }
 }

@@ -2,6 +2,7 @@
 #include "adminctl/base/command.h"
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
@@ -195,8 +196,8 @@ int command_run(const struct command *self, struct ctl *ctl, int argc, char **ar
     const char *name = self->confirm != NULL ? args.arguments[args.count - 1] : NULL;
     if (name != NULL && !options_has(span_of("dry-run")) &&
         (given_confirm == NULL || strcmp(given_confirm, name) != 0)) {
-        return ctl_usage("%s %s: repeat the name to confirm: --yes %s", ctl->noun,
-                         or_empty(ctl->verb), name);
+        return ctl_usage("%s %s: repeat the name to confirm: %s", ctl->noun, or_empty(ctl->verb),
+                         HINT("--yes %s", name));
     }
     foreign_translate(self, ctl, &args);
     partitions_expand(&what, self->what, args.arguments);

@@ -16,6 +16,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/hint.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/show/words.h"
@@ -326,10 +327,10 @@ static int fail_to_find(const struct ctl *ctl)
 {
     char path[NODE_PATH_MAX];
     bool is_below = find_default_node(ctl->dir, path) != NULL;
-    const char *remedy = STR_FORMAT(NODE_PATH_MAX + 64,
-                                    is_below ? "one runs in its folder 'run': --dir '%s'"
-                                             : "start it: adminctl up --detach --dir '%s'",
-                                    is_below ? path : ctl->dir);
+    const char *remedy = is_below ? STR_FORMAT(HINT_SIZE, "one runs in its folder 'run': %s",
+                                               HINT("--dir '%s'", path))
+                                  : STR_FORMAT(HINT_SIZE, "start it: %s",
+                                               HINT("adminctl up --detach --dir '%s'", ctl->dir));
     return ctl->is_quiet ? exit_of(ERR_CLOSED)
                          : ctl_fail_with(ERR_CLOSED, "it was not started, or was stopped", remedy,
                                          "no node runs in %s", ctl->dir);

@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <stdatomic.h>
 
+#include "common/base/hint.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
@@ -215,13 +216,17 @@ void not_found_explain(const char *failure, struct buf *detail, struct buf *reme
         look.search.stream = is_of_stream ? running->arguments[0] : NULL;
         if (find_missing(&look, failure)) {
             put_missing(&look, detail);
-            buf_printf(remedy, "check the name: `adminctl %s%s%s`", kinds[look.search.thing].list,
-                       look.search.stream != NULL ? " " : "", or_empty(look.search.stream));
+            buf_printf(
+                remedy, "check the name: `%s`",
+                look.search.stream != NULL
+                    ? HINT("adminctl %-s %s", kinds[look.search.thing].list, look.search.stream)
+                    : HINT("adminctl %-s", kinds[look.search.thing].list));
             break;
         }
     }
     if (remedy->size == 0 && things_of_argument(running_row, 1) == THING_TIMER) {
-        buf_printf(remedy, "see which timers wait: `adminctl timer ls %s`", running->arguments[0]);
+        buf_printf(remedy, "see which timers wait: `%s`",
+                   HINT("adminctl timer ls %s", running->arguments[0]));
     }
     rg_close(&own.client);
 }

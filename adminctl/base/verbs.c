@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/base/hint.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
@@ -212,7 +213,8 @@ static int refuse_verb(const char *name, const struct verb *verbs, size_t count,
     if (typed == NULL) {
         result = ctl_usage("%s: a verb is missing; choose one of: %s", name, buf_text(&names));
     } else if (elsewhere != NULL) {
-        result = ctl_usage("unknown command '%s %s': use adminctl %s", name, typed, elsewhere);
+        result = ctl_usage("unknown command '%s %s': use %s", name, typed,
+                           HINT("adminctl %-s", elsewhere));
     } else if (suggest.best != NULL) {
         result = ctl_usage("unknown command '%s %s': did you mean '%s %s'?", name, typed, name,
                            suggest.best);

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -88,8 +89,8 @@ static int cert_retire(struct ctl *ctl)
     }
     if (is_newest) {
         return ctl_usage("cert retire: this is the newest authority, whose pin new connection "
-                         "strings have. To end it all the same: --yes %s",
-                         pin);
+                         "strings have. To end it all the same: %s",
+                         HINT("--yes %s", pin));
     }
     return cert_show(ctl, RAILGUN__CLUSTER__OP__RETIRE_AUTHORITY, pin,
                      "retire the certificate authority");

@@ -5,6 +5,7 @@
 #include "client/base/addresses.h"
 #include "client/base/url.h"
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
 
@@ -308,8 +309,8 @@ static int cmd_login(struct ctl *ctl)
     if (given_forget) {
         const char *in_use = context_name(ctl);
         if (in_use != NULL && strcmp(in_use, name) != 0) {
-            ctl_note("context '%s' stays in use. To forget it: adminctl context delete %s", in_use,
-                     in_use);
+            ctl_note("context '%s' stays in use. To forget it: %s", in_use,
+                     HINT("adminctl context delete %s", in_use));
         }
         return forget(name);
     }

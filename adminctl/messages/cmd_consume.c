@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "common/base/buf.h"
+#include "common/base/hint.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 
@@ -223,10 +224,9 @@ static int run(struct consuming *self, const char *stream)
     }
     if (self->nack.reject && member->lacks_dead_letters) {
         member_leave(member, 0);
-        return ctl_refuse(RG_ERR_USAGE,
-                          "--reject: group '%s' has no dead-letter stream. To set one: adminctl "
-                          "group set %s %s dlq.stream=NAME",
-                          member->group, stream, member->group);
+        return ctl_refuse(
+            RG_ERR_USAGE, "--reject: group '%s' has no dead-letter stream. To set one: %s",
+            member->group, HINT("adminctl group set %s %s dlq.stream=NAME", stream, member->group));
     }
     result = member->command != NULL
                  ? run_all(self)
@@ -302,8 +302,8 @@ static int cmd_consume(struct ctl *ctl)
 {
     consuming.member.ctl = ctl;
     if (consuming.member.group == NULL && !consuming.member.options.ephemeral) {
-        return ctl_usage("consume: -g GROUP is missing (to read without a group: adminctl read %s)",
-                         ctl->arguments[0]);
+        return ctl_usage("consume: -g GROUP is missing (to read without a group: %s)",
+                         HINT("adminctl read %s", ctl->arguments[0]));
     }
     return check(&consuming, given_nack_delay) != 0 ? CTL_USAGE
                                                     : run(&consuming, ctl->arguments[0]);

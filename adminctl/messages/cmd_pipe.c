@@ -7,6 +7,7 @@
 
 #include "common/base/causes.h"
 #include "common/base/clock.h"
+#include "common/base/hint.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -89,8 +90,8 @@ static void on_committed(void *ud, int result)
         self->next_note_ms = now_ms + NOTE_PAUSE_MS;
         if (result == RG_ERR_TIMEOUT) {
             ctl_note("a commit has no answer: it is stored, or its messages come again. Do "
-                     "not repeat it. See `adminctl stream info %s`",
-                     self->source);
+                     "not repeat it. See `%s`",
+                     HINT("adminctl stream info %s", self->source));
         } else {
             ctl_note("a commit was refused, and its messages come again: %s: %s",
                      rg_error_name(result), detail);

@@ -15,6 +15,7 @@
 
 #include "client/publish/encoded.h"
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/gateways/timer_table.h"
 #include "common/wire/client.pb-c.h"
@@ -413,8 +414,8 @@ static void hint_at_timers(struct pub *self)
         ask_describe(self->ctl, self->stream, NULL, NULL, &answer) == 0 &&
         answer->stream->spec != NULL && or_empty(answer->stream->spec->timers_of)[0] != '\0') {
         (void) snprintf(self->detail, sizeof(self->detail),
-                        "this is a table of timers: set one with `adminctl pub %s TEXT --after 1h`",
-                        answer->stream->spec->timers_of);
+                        "this is a table of timers: set one with `%s`",
+                        HINT("adminctl pub %s TEXT --after 1h", answer->stream->spec->timers_of));
     }
 }
 

@@ -18,6 +18,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/bus/dir.h"
 #include "common/bus/presence.h"
@@ -537,9 +538,8 @@ void disks_put(const struct disks *self, struct output *out)
 
 void disks_put_fault(const struct disks *self, const struct disk *disk, struct buf *out)
 {
-    const char *up = self->has_services
-                         ? "adminctl up --systemd"
-                         : STR_FORMAT(PATH_MAX, "adminctl up -D --dir '%s'", self->items[0].path);
+    const char *up = self->has_services ? "adminctl up --systemd"
+                                        : HINT("adminctl up -D --dir '%s'", self->items[0].path);
     char mount[DISK_PATH_SIZE];
     disks_mount_point(disk->path, mount);
     buf_printf(out, "the folder %s %s. ", disk->path, disk->state.fault);
@@ -549,12 +549,12 @@ void disks_put_fault(const struct disks *self, const struct disk *disk, struct b
         buf_printf(out,
                    "Its node was on the file system of %s, so the disk at %s may hide its files. "
                    "Mount that disk elsewhere, move the files onto it, mount it here again, then "
-                   "run: %s. If they are lost, add --replace-disk '%s'",
-                   disk->mount, mount, up, disk->path);
+                   "run: %s. If they are lost, add %s",
+                   disk->mount, mount, up, HINT("--replace-disk '%s'", disk->path));
     } else {
         buf_printf(out,
                    "Mount or repair the disk, then run: %s. If its data are lost, mount an empty "
-                   "disk there, and add --replace-disk '%s'",
-                   up, disk->path);
+                   "disk there, and add %s",
+                   up, HINT("--replace-disk '%s'", disk->path));
     }
 }

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/bus/dir.h"
 #include "common/store/fs.h"
@@ -90,8 +91,8 @@ static int check(struct machine *self, const char *dir, const struct disks_wish 
         return ctl_refuse(ERR_LOCKED, "systemd runs the node in %s: adminctl up --systemd", dir);
     }
     if (disks->own != 0 && disks_wish_changes(wish)) {
-        return ctl_usage("up: to change disks, give the first node's folder: --dir '%s'",
-                         disks->items[0].path);
+        return ctl_usage("up: to change disks, give the first node's folder: %s",
+                         HINT("--dir '%s'", disks->items[0].path));
     }
     if (disks->count == 0 && wish->add.count == 0) {
         return ctl_refuse(ERR_NOT_FOUND, "the node in %s has no other disks", dir);
@@ -107,8 +108,8 @@ static int check(struct machine *self, const char *dir, const struct disks_wish 
     const struct disk *own = &disks->items[disks->own];
     if (disks->own != 0 && own->state.fault[0] == '\0' &&
         (start_scales(&self->up) || start_differs(dir, &self->up))) {
-        return ctl_usage("up: all nodes of a machine have the options of the first: --dir '%s'",
-                         disks->items[0].path);
+        return ctl_usage("up: all nodes of a machine have the options of the first: %s",
+                         HINT("--dir '%s'", disks->items[0].path));
     }
     for (const struct disk *disk = disks->items; disk < disks->items + disks->count; disk++) {
         if (disk->state.pid != 0 && start_differs(disk->path, &self->up)) {

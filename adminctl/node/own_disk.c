@@ -3,6 +3,7 @@
 #include "adminctl/node/own_disk.h"
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/daemon/admission.h"
 
@@ -46,12 +47,11 @@ static int check(const char *notes, const char *folder, enum disk_start start, c
     if (only == NULL) {
         buf_append_text(&why, "To do without it, delete its lines in that file");
     } else if (error == ERR_DIFFERS) {
-        buf_printf(
-            &why,
-            "If its data are lost, add --join TOKEN; or, for a new cluster, --replace-disk '%s'",
-            only);
+        buf_printf(&why, "If its data are lost, add --join TOKEN; or, for a new cluster, %s",
+                   HINT("--replace-disk '%s'", only));
     } else {
-        buf_printf(&why, "To start without that disk and its data, add --forget-disk '%s'", only);
+        buf_printf(&why, "To start without that disk and its data, add %s",
+                   HINT("--forget-disk '%s'", only));
     }
     return ctl_refuse(ERR_IO, "%s", buf_text(&why));
 }

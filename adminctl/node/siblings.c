@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"
 #include "common/wire/mode.h"
@@ -119,9 +120,8 @@ static int ask_host(const struct disks *disks, struct invitation_wait *wait)
     LOCAL_MESSAGE(Railgun__Error, refusal);
     const Railgun__ClusterNodeInfo *host = siblings_ask(disks, wait->host, &status);
     if (host != NULL && status->no_quorum && ctl_now_ms() >= wait->tell_at_ms) {
-        ctl_note("a new disk waits until the catalogue has a majority: see adminctl --dir '%s' "
-                 "cluster status",
-                 wait->host->path);
+        ctl_note("a new disk waits until the catalogue has a majority: see %s",
+                 HINT("adminctl --dir '%s' cluster status", wait->host->path));
         wait->tell_at_ms = UINT64_MAX;
     }
     if (host == NULL || status->no_quorum) {

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/daemon/disk.h"
@@ -225,8 +226,10 @@ static void tell_open(const char *dir, const Railgun__AccessOk *answer)
 static int refuse_removed(const char *dir, const char *why)
 {
     struct disk_mark mark;
-    return ctl_refuse(ERR_DENIED, "%s. Stop it: adminctl down --%s '%s'; %s", why,
-                      disk_mark_read(dir, &mark) == 0 ? "disk" : "dir", dir, removed_remedy(dir));
+    return ctl_refuse(
+        ERR_DENIED, "%s. Stop it: %s; %s", why,
+        HINT("adminctl down %-s '%s'", disk_mark_read(dir, &mark) == 0 ? "--disk" : "--dir", dir),
+        removed_remedy(dir));
 }
 
 /* Report whom the node serves. Returns 0, or an exit code if it cannot serve its clients. */
@@ -294,23 +297,23 @@ static void tell_level(struct ctl *ctl, const char *dir, const struct scale *sca
         scale->gateway[SCALE_AMQP][0] != '\0' && has_level && answer->level < CLUSTER_LEVEL_QUEUES;
     if (lacks_queues && answer->n_nodes > 1) {
         ctl_note("AMQP's queues need level 6. When all nodes have this version and need not go "
-                 "back, run: adminctl --dir '%s' cluster upgrade",
-                 dir);
+                 "back, run: %s",
+                 HINT("adminctl --dir '%s' cluster upgrade", dir));
     } else if (lacks_queues) {
         ctl_note("the first queue or exchange of an AMQP client raises the data to level 6; "
                  "afterwards you cannot go back to version 0.4.0");
     } else if (is_old && answer->n_nodes > 1) {
         ctl_note("the cluster has level 2, so it refuses Kafka's producers and JetStream. When all "
-                 "nodes have this version, run: adminctl --dir '%s' cluster upgrade",
-                 dir);
+                 "nodes have this version, run: %s",
+                 HINT("adminctl --dir '%s' cluster upgrade", dir));
     } else if (is_old) {
         ctl_note("the data have level 2. The first NATS or Kafka client that needs level 3 raises "
                  "it; afterwards you cannot go back to version 0.1.0");
     } else if (has_kafka && has_level && answer->level < CLUSTER_LEVEL_FOUR) {
         ctl_note("the data have level 3, so Kafka has no SCRAM and no large records, and its "
                  "groups lose their members in a restart. When all nodes have this version and "
-                 "need not go back, run: adminctl --dir '%s' cluster upgrade",
-                 dir);
+                 "need not go back, run: %s",
+                 HINT("adminctl --dir '%s' cluster upgrade", dir));
     }
 }
 
@@ -777,9 +780,9 @@ bool start_is_needed(const struct up_options *up)
 int start_refuse_running(const char *dir, pid_t owner)
 {
     return ctl_refuse(ERR_LOCKED,
-                      "a node runs in %s already (pid %d): use it with: adminctl --dir '%s' "
-                      "COMMAND, or stop it with: adminctl down --dir '%s'",
-                      dir, (int) owner, dir, dir);
+                      "a node runs in %s already (pid %d): use it with: %s, or stop it with: %s",
+                      dir, (int) owner, HINT("adminctl --dir '%s' COMMAND", dir),
+                      HINT("adminctl down --dir '%s'", dir));
 }
 
 int start_lock(const char *dir, int *ret_lock_fd)

@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/hint.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/gateways/amqp_names.h"
@@ -62,7 +63,7 @@ static void begin_entry(struct exporting *self, struct buf *out, const char *nam
 static void remark_locks(struct exporting *self, const char *command, char **paths, size_t count)
 {
     if (count != 0) {
-        buf_printf(&self->remarks, "locks are left out: adminctl %s", command);
+        buf_printf(&self->remarks, "locks are left out: %s", command);
     }
     for (size_t i = 0; i < count; i++) {
         buf_printf(&self->remarks, " %s%s", paths[i], i + 1 == count ? "\n" : "");
@@ -71,15 +72,15 @@ static void remark_locks(struct exporting *self, const char *command, char **pat
 
 /* --- groups --- */
 
-static void remark_group(struct exporting *self, const char *names, const Railgun__GroupInfo *info)
+static void remark_group(struct exporting *self, const Railgun__GroupInfo *info)
 {
     const Railgun__Start *start = info->spec->start;
-    remark_locks(self, STR_FORMAT(600, "group lock %s", names), info->locked, info->n_locked);
+    remark_locks(self, HINT("adminctl group lock %s %s", info->stream, info->name), info->locked,
+                 info->n_locked);
     if (info->spec->push != NULL) {
         buf_printf(&self->remarks,
-                   "a push's secret and headers are left out. A new one waits for: "
-                   "adminctl push rotate %s\n",
-                   names);
+                   "a push's secret and headers are left out. A new one waits for: %s\n",
+                   HINT("adminctl push rotate %s %s", info->stream, info->name));
         /* The catalogue refuses a URL with a user or a password. */
         if (strchr(or_empty(info->spec->push->url), '?') != NULL) {
             ctl_note("warning: the URL of push '%s' of stream '%s' has a query: if that holds a "
@@ -128,7 +129,7 @@ static int take_group(void *ud, const Railgun__ListItem *item)
     self->needs_relay |= dlq != NULL && or_empty(dlq->note)[0] != '\0' &&
                          strcmp(or_empty(dlq->stream), AMQP_RELAY_STREAM) == 0;
     self->objects++;
-    remark_group(self, STR_FORMAT(520, "%s %s", item->name, item->group), answer->group);
+    remark_group(self, answer->group);
     return 0;
 }
 
@@ -182,7 +183,7 @@ static int take_partition(struct exporting *self, const char *stream, struct spa
     char *name = mem_strdup(stream);
     mem_free(hash_put(self->done, span_of(name), name));
     self->objects++;
-    remark_locks(self, STR_FORMAT(300, "stream lock %s", stream), info->locked, info->n_locked);
+    remark_locks(self, HINT("adminctl stream lock %s", stream), info->locked, info->n_locked);
     put_shared(self, info->spec, &own);
     if (self->partition != 0 &&
         (!span_equal(buf_span(&own), usual) || or_empty(info->spec->subjects)[0] != '\0')) {
@@ -207,8 +208,8 @@ static int put_stream(struct exporting *self, const Railgun__StreamInfo *info)
     self->has_routes |= info->spec->queue || or_empty(info->spec->bindings)[0] != '\0';
     if (info->spec->timers &&
         !amqp_is_relay(span_of(info->name), span_or_empty(info->spec->gateway))) {
-        buf_printf(&self->remarks, "timers and schedules are left out: adminctl timer ls %s\n",
-                   info->name);
+        buf_printf(&self->remarks, "timers and schedules are left out: %s\n",
+                   HINT("adminctl timer ls %s", info->name));
     }
     begin_entry(self, &self->out, info->name, info->version);
     plan_text_of_stream(&self->out, info->spec, self->replicas);
@@ -267,9 +268,8 @@ static int remark_mirror(void *ud, const Railgun__ListItem *item)
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     answer = stored_peek(self->ctl, item->name, NULL);
     if (answer != NULL && answer->stream->spec->mirror != NULL) {
-        buf_printf(&self->remarks,
-                   "a mirror is left out. For its settings: adminctl mirror info %s\n",
-                   item->name + strlen(MIRROR_PREFIX));
+        buf_printf(&self->remarks, "a mirror is left out. For its settings: %s\n",
+                   HINT("adminctl mirror info %s", item->name + strlen(MIRROR_PREFIX)));
     }
     return 0;
 }

@@ -10,6 +10,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/hint.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
@@ -352,9 +353,9 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, struct lost_str
     bool is_new = false;
     note_doubts(self, stream);
     if (self->drops_max_age && backup->spec->max_age_ms != 0) {
-        ctl_note("stream '%s' gets no max_age. To set it again: adminctl stream set %s "
-                 "max_age_ms=%" PRIu64 " --allow-data-loss",
-                 stream->path, backup->name, backup->spec->max_age_ms);
+        ctl_note("stream '%s' gets no max_age. To set it again: %s", stream->path,
+                 HINT("adminctl stream set %s max_age_ms=%" PRIu64 " --allow-data-loss",
+                      backup->name, backup->spec->max_age_ms));
         backup->spec->max_age_ms = 0;
     }
     int result = rebuild_create(ctl, backup->name, backup, &backup->stream_id, id, &is_new);

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/hex.h"
+#include "common/base/hint.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
@@ -161,9 +162,8 @@ static int store_unset(struct ctl *ctl)
                  : result;
     const Railgun__StoreInfo *store = before != NULL ? before->store : NULL;
     if (result == 0 && store != NULL && store->address != NULL) {
-        ctl_note("records that are only in the store cannot be read any more. To get them back: "
-                 "adminctl store set '%s'",
-                 store->address);
+        ctl_note("records that are only in the store cannot be read any more. To get them back: %s",
+                 HINT("adminctl store set '%s'", store->address));
     }
     return result != 0 ? result : store_show(ctl, after, NULL);
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/hint.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
@@ -372,8 +373,8 @@ static void note_deleted(struct finding *self, const struct lost_entry *entry)
     if (++self->live->deleted <= NAMED_MAX && !self->wish->hides_deleted) {
         ctl_note(
             "stream '%s' was deleted, so it stays in the store. To get it back, or to shred it, "
-            "repeat the command with --id %s",
-            entry->path, id);
+            "repeat the command with %s",
+            entry->path, HINT("--id %s", id));
     }
 }
 

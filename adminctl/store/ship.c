@@ -8,6 +8,7 @@
 
 #include "common/base/backoff.h"
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/chunk/object.h"
@@ -285,12 +286,13 @@ int store_wait_erased(struct ctl *ctl, const struct uuid *streams, size_t count)
     if (result != 0 || now.count == 0) {
         return result;
     }
-    return ctl_refuse(ERR_TIMEOUT,
-                      "the stream is deleted, but its key or records are still in the store, and "
-                      "nothing was deleted there for %d minutes. Another stream that was restored "
-                      "may use them, or a node is down. This command waits again: adminctl stream "
-                      "delete NAME --yes NAME --shred --id %s",
-                      STUCK_MS_MAX / 60000, UUID_TEXT(now.last));
+    return ctl_refuse(
+        ERR_TIMEOUT,
+        "the stream is deleted, but its key or records are still in the store, and "
+        "nothing was deleted there for %d minutes. Another stream that was restored "
+        "may use them, or a node is down. This command waits again: %s",
+        STUCK_MS_MAX / 60000,
+        HINT("adminctl stream delete NAME --yes NAME --shred --id %s", UUID_TEXT(now.last)));
 }
 
 const struct command ship_commands[] = {

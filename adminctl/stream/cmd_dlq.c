@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/base/uuid.h"
 #include "common/show/words.h"
@@ -207,8 +208,8 @@ static int tell_unknown(const struct ctl *ctl, const Railgun__DeadLettersOk *ok,
 {
     LOCAL_BUF(text);
     if (unknown->size != 0) {
-        buf_printf(&text, "no such dead letter: %s. See `adminctl dlq ls %s %s`", buf_text(unknown),
-                   ctl->arguments[0], ctl->arguments[1]);
+        buf_printf(&text, "no such dead letter: %s. See `%s`", buf_text(unknown),
+                   HINT("adminctl dlq ls %s %s", ctl->arguments[0], ctl->arguments[1]));
     } else {
         buf_printf(&text, "no such dead letter yet: it is still being copied to '%s'",
                    or_empty(ok->dlq_stream));

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/wire/mirror_problem.h"
 
 #include "adminctl/base/command.h"
@@ -200,8 +201,8 @@ static int mirror_delete(struct ctl *ctl)
     if (result == 0 && namespaces_walk(ctl, &list, "list the copies", count_copy, &tally) == 0 &&
         tally.copies != 0) {
         ctl_note("copies that stay read-only: %zu. The cluster is degraded until you delete them, "
-                 "create the mirror again, or run `adminctl mirror promote %s --accept-loss`",
-                 tally.copies, tally.mirror);
+                 "create the mirror again, or run `%s`",
+                 tally.copies, HINT("adminctl mirror promote %s --accept-loss", tally.mirror));
     }
     return result != 0 ? result : report_result(ctl, "mirror", ctl->arguments[0], "deleted");
 }

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/show/changed.h"
 #include "common/show/info.h"
 #include "common/show/items.h"
@@ -361,10 +362,9 @@ static void remedy_append(struct buf *out, const Railgun__GroupInfo *info)
     }
     for (size_t i = 0; i < sizeof(remedies) / sizeof(remedies[0]); i++) {
         if (span_is(span_or_empty(info->push_state), remedies[i][0])) {
-            buf_printf(out, "%s: adminctl push %s ", remedies[i][1], remedies[i][2]);
-            buf_append(out, span_or_empty(info->stream));
-            buf_append_byte(out, ' ');
-            buf_append(out, span_or_empty(info->name));
+            buf_printf(out, "%s: %s", remedies[i][1],
+                       HINT("adminctl push %-s %s %s", remedies[i][2], or_empty(info->stream),
+                            or_empty(info->name)));
         }
     }
 }
@@ -383,8 +383,9 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
         buf_reset(&remedy);
         buf_printf(&remedy,
                    "%" PRIu64 " records were removed before the receiver had taken them. To accept "
-                   "that: adminctl push resume %s %s --accept-loss",
-                   info->push_lost, info->stream, info->name);
+                   "that: %s",
+                   info->push_lost,
+                   HINT("adminctl push resume %s %s --accept-loss", info->stream, info->name));
         output_text(out, "lost", buf_span(&remedy));
     }
     output_text(out, "url", span_or_empty(spec->url));

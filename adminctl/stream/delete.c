@@ -1,5 +1,6 @@
 /* stream delete and undelete. Deletes a stream only after the user has repeated its name. */
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/uuid.h"
@@ -182,8 +183,8 @@ static int shred_wait(struct ctl *ctl, struct shred *self, struct span id)
     result = result == 0 ? lost_copy_wait(ctl) : result;
     if (result != 0) {
         ctl_note("the stream is deleted, but may not be shredded yet. To wait for that, repeat "
-                 "the command with --id %s%s",
-                 UUID_TEXT(&deleted),
+                 "the command with %s%s",
+                 HINT("--id %s", UUID_TEXT(&deleted)),
                  ctl->partitions->is_whole ? STR_FORMAT(64, ", and only for --partition %u",
                                                         (unsigned) ctl->partitions->current)
                                            : "");

@@ -1,6 +1,7 @@
 /* stream end-transaction: does for a Kafka transaction what its coordinator does at the timeout.
  * Must never abort in one stream what the table of transactions may commit in others. */
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/gateways/kafka_txn.h"
 
 #include "adminctl/base/command.h"
@@ -95,8 +96,8 @@ static int end_transaction(struct ctl *ctl)
         }
     }
     return result != 0 ? result
-                       : ctl_refuse(ERR_NOT_FOUND, "`stream info %s` shows no transaction '%s'",
-                                    ctl->arguments[0], ctl->arguments[1]);
+                       : ctl_refuse(ERR_NOT_FOUND, "`%s` shows no transaction '%s'",
+                                    HINT("stream info %s", ctl->arguments[0]), ctl->arguments[1]);
 }
 
 const struct command end_transaction_commands[] = {

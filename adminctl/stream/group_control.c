@@ -2,6 +2,7 @@
  * server decides whether a change is allowed, for all chosen partitions at once. */
 #include <string.h>
 
+#include "common/base/hint.h"
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
@@ -83,7 +84,7 @@ static int check_seek(struct ctl *ctl)
         return ctl_usage("group seek: --to is " CTL_START_FORMS);
     }
     if (!preview_given && (given_confirm == NULL || strcmp(given_confirm, group) != 0)) {
-        return ctl_usage("group seek: repeat the name to confirm: --yes %s", group);
+        return ctl_usage("group seek: repeat the name to confirm: %s", HINT("--yes %s", group));
     }
     return 0;
 }

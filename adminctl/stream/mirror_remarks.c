@@ -3,6 +3,9 @@
 
 #include <inttypes.h>
 
+#include "common/base/hint.h"
+#include "common/base/name.h"
+#include "common/base/str.h"
 #include "common/base/uuid.h"
 #include "common/wire/mirror.h"
 
@@ -50,24 +53,19 @@ void mirror_remarks_of_mirror(struct ctl *ctl, const struct list_item_view *item
     }
 }
 
-/* Append a command for the namespace at hand, up to its stream. */
-static void command_begin(struct buf *text, const struct ctl *ctl, const char *verb,
-                          struct span stream)
-{
-    buf_printf(text, "`adminctl%s%s %s %.*s", ctl->namespace_ != NULL ? " -N " : "",
-               or_empty(ctl->namespace_), verb, (int) stream.size, stream.data);
-}
-
 /* With the ID, the command does no harm when it is repeated, or run at the other site. */
 static void advise_deleting(struct buf *text, const struct ctl *ctl,
                             const struct list_item_view *item)
 {
     struct uuid id = {{0}};
     (void) uuid_from_bytes(item->stream_id, &id); /* the server sends it */
-    command_begin(text, ctl, "stream delete", item->name);
-    buf_append_text(text, item->partitions > 1 && item->partition == 0 ? " --partition 0" : "");
-    buf_printf(text, " --yes %.*s --id %s`", (int) item->name.size, item->name.data,
-               UUID_TEXT(&id));
+    const char *name =
+        STR_FORMAT(NAME_SIZE_MAX + 1, "%.*s", (int) item->name.size, item->name.data);
+    buf_printf(text, "`%s`",
+               HINT("adminctl %-s stream delete %s %-s --yes %s --id %s",
+                    HINT_NAMESPACE(ctl->namespace_), name,
+                    item->partitions > 1 && item->partition == 0 ? "--partition 0" : "", name,
+                    UUID_TEXT(&id)));
 }
 
 /* Say what to do about a stream that no longer follows its source. */
@@ -145,8 +143,9 @@ static int take_push(void *ud, const Railgun__ListItem *item)
         buf_printf(&text,
                    "push '%s' has no secret at this site, and will send nothing until you run ",
                    item->group);
-        command_begin(&text, self->ctl, "push rotate", span_of(item->name));
-        buf_printf(&text, " %s --secret-file FILE`", item->group);
+        buf_printf(&text, "`%s`",
+                   HINT("adminctl %-s push rotate %s %s --secret-file FILE",
+                        HINT_NAMESPACE(self->ctl->namespace_), item->name, item->group));
         mirror_remarks_add(self->all, RAILGUN__REMARK__KIND__LEFT_BEHIND, span_of(item->name),
                            buf_span(&text));
     }
@@ -165,8 +164,9 @@ static void remark_deleted(const struct search *self, const Railgun__ListItem *i
                        ? "it is copied anew, in place of an earlier copy"
                        : "it replaces a deleted stream of this site, which may have later records",
                    TIME_TEXT(item->undelete_until_us));
-        command_begin(&text, self->ctl, "stream undelete", span_of(item->name));
-        buf_printf(&text, " --id %s`", UUID_TEXT(&id));
+        buf_printf(&text, "`%s`",
+                   HINT("adminctl %-s stream undelete %s --id %s",
+                        HINT_NAMESPACE(self->ctl->namespace_), item->name, UUID_TEXT(&id)));
         mirror_remarks_add(self->all, RAILGUN__REMARK__KIND__CHANGED, span_of(item->name),
                            buf_span(&text));
     }

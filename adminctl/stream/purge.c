@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/base/hint.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
@@ -37,7 +38,8 @@ static int check_purge(struct ctl *ctl)
     }
     if (!preview_given &&
         (given_confirm == NULL || strcmp(given_confirm, ctl->arguments[0]) != 0)) {
-        return ctl_usage("stream purge: repeat the name to confirm: --yes %s", ctl->arguments[0]);
+        return ctl_usage("stream purge: repeat the name to confirm: %s",
+                         HINT("--yes %s", ctl->arguments[0]));
     }
     return 0;
 }
@@ -48,8 +50,8 @@ static void note_timers(struct ctl *ctl)
     bool is_first = !ctl->partitions->is_whole || ctl->partitions->current == 0;
     stored = is_first ? stored_peek(ctl, ctl->arguments[0], NULL) : NULL;
     if (stored != NULL && stored->stream->spec->timers) {
-        ctl_note("a purge spares timers, so they still fire: adminctl timer ls %s",
-                 ctl->arguments[0]);
+        ctl_note("a purge spares timers, so they still fire: %s",
+                 HINT("adminctl timer ls %s", ctl->arguments[0]));
     }
 }
 

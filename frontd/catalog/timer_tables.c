@@ -2,6 +2,7 @@
  * name. */
 #include "frontd/catalog/timer_tables.h"
 
+#include "common/base/hint.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/timer_table.h"
 #include "common/wire/client.view.h"
@@ -39,10 +40,9 @@ const char *timer_tables_explain(const struct catalog_stream *stream, struct buf
     } else if (stream_spec_view(stream->spec).timers) {
         buf_append_text(out, "the stream's timers are not copied or restored yet");
     } else {
-        buf_printf(
-            out,
-            "the stream has no timers: turn them on with `adminctl stream set %.*s --timers%s`",
-            (int) topic.size, (const char *) topic.data, is_partition ? " --all-partitions" : "");
+        buf_printf(out, "the stream has no timers: turn them on with `%s`",
+                   HINT("adminctl stream set %.*s --timers %-s", (int) topic.size,
+                        (const char *) topic.data, is_partition ? "--all-partitions" : ""));
     }
     return buf_text(out);
 }

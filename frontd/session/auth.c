@@ -7,6 +7,7 @@
 #include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/hint.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/daemon/freshness.h"
@@ -369,9 +370,8 @@ static const char *explain_need(const struct session *session)
     }
     if (strcmp(frontd->settings->listen_local, "none") == 0) {
         return str_format(self->detail, sizeof(self->detail),
-                          "this node wants a token (listen.local = none); its operator uses "
-                          "--server unix:%s",
-                          listener_socket(frontd->socket));
+                          "this node wants a token (listen.local = none); its operator uses %s",
+                          HINT("--server unix:%s", listener_socket(frontd->socket)));
     }
     return str_format(self->detail, sizeof(self->detail),
                       "%s needs a token, unlike root and the node's account and group. They can "

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
@@ -266,8 +267,8 @@ static void visit_if_lacked(const struct lost_changes *self, const struct catalo
     buf_printf(&text, "stream '%s' was created%s", saved->key,
                saved->deleted_us != 0 ? " and deleted" : "");
     if (has_no_number) {
-        buf_printf(&text, ". A newer one has its number, so it needs `adminctl restore --id %s`",
-                   UUID_TEXT(&saved->id));
+        buf_printf(&text, ". A newer one has its number, so it needs `%s`",
+                   HINT("adminctl restore --id %s", UUID_TEXT(&saved->id)));
     } else if (is_name_kept(self, saved, &namesake)) {
         char name[NAME_SIZE_MAX + 1];
         catalog_numbered_name(saved->name, saved->log_group, name);

@@ -105,6 +105,7 @@ if [ "${LINT_ONLY:-}" = changed ]; then
     run fields fields_are_current < docs/reference/fields.md
     run links python3 $here/links.py
     run present python3 -B $here/present.py
+    run hints python3 -B $here/hints.py
     run planted python3 tests/planted/planted.py
     run tidy sh $here/tidy.sh
     # shellcheck disable=SC2046 # lists of files
@@ -125,9 +126,11 @@ case ${LINT_ONLY:-all} in all | fast)
     run fields fields_are_current < docs/reference/fields.md
     run links python3 $here/links.py
     run present python3 -B $here/present.py
+    run hints python3 -B $here/hints.py
     refuses links "the link missing" python3 $here/links.py $here/bad
     refuses links "has no such heading" python3 $here/links.py $here/bad
     refuses links "missing.c does not exist" python3 $here/links.py $here/bad
+    refuses hints "use HINT" python3 -B $here/hints.py $here/bad/hint.c
     refuses present "level 4. belongs" python3 -B $here/present.py $here/bad/bad.md
     refuses present "0.3.0. belongs" python3 -B $here/present.py $here/bad/bad.md
     run planted python3 tests/planted/planted.py
