@@ -262,6 +262,10 @@ static void report_visit(struct report *self, struct stream *stream)
         PUT_PROBLEM(&self->stuck.named, OUTPUTS_WAIT, .number = 1,
                     WITH(log_group, stream->log_group));
     }
+    if (stream_is_closed(stream) && stream->outbox.bytes != 0) {
+        PUT_PROBLEM(&self->stuck.named, DELETED_HAS_OUTPUTS, .number = 1,
+                    WITH(log_group, stream->log_group));
+    }
     (void) find_hanging(stream, &self->hanging); /* an open one is no problem */
     find_pushes(stream, &self->pushes);
     find_late_timers(stream, &self->timers);

@@ -17,6 +17,7 @@
 #include "raftd/health/survey.h"
 #include "raftd/leader/reaper.h"
 #include "raftd/leader/reconciler.h"
+#include "raftd/leader/room_maker.h"
 #include "raftd/requests/handle.h"
 #include "raftd/requests/level.h"
 #include "raftd/store/claim.h"
@@ -81,6 +82,7 @@ void raftd_on_change(void *ud, const struct catalog_change *change)
         watch_put(self->watch, change);
     }
     reconciler_on_change(self->reconciler, change);
+    room_maker_on_change(self->room_maker, change);
     if (self->reaper != NULL && change->kind == CATALOG_STREAM_DELETED) {
         reaper_expect(self->reaper, change->stream->spec.numbers[SPEC_STREAM_DELETE_GRACE]);
     }
@@ -134,11 +136,13 @@ static void raftd_on_apply(void *ud, uint64_t index, struct span command)
         watch_seal(self->watch);
     }
     uint64_t ticket;
-    if (self->asks != NULL && asks_take(self->asks, index, &ticket)) {
+    if (self->asks != NULL && asks_take(self->asks, index, &ticket) &&
+        !room_maker_take(self->room_maker, ticket, command, &outcome)) {
         handle_outcome(self, ticket, &outcome);
         (*self->commands)++;
     }
-    if (self->reaper != NULL && outcome.command == CATALOG_REAP) {
+    if (self->reaper != NULL && outcome.command == CATALOG_REAP &&
+        catalog_command_view(command).steady_us != UINT64_MAX) {
         reaper_look(self->reaper); /* one command may not have removed all streams that are due */
     }
     if (self->joining != NULL && outcome.command == CATALOG_CLUSTER) {
@@ -175,6 +179,7 @@ static void raftd_on_lead(void *ud)
     survey_look(self->survey);
     leader_set(self->leader, 0, raftd_leads(self));
     reaper_look(self->reaper);
+    room_maker_lead(self->room_maker);
     reconciler_lead(self->reconciler);
 }
 

@@ -32,6 +32,7 @@
 #include "raftd/private.h"
 #include "raftd/leader/reaper.h"
 #include "raftd/leader/reconciler.h"
+#include "raftd/leader/room_maker.h"
 #include "raftd/health/resign.h"
 #include "raftd/settings.h"
 #include "raftd/health/survey.h"
@@ -186,6 +187,7 @@ static int raftd_open_log(struct raftd *self)
         return ERR_IO;
     }
     self->reaper = reaper_new(self->owner, self, loop);
+    self->room_maker = room_maker_new(self->owner, self, loop);
     self->reconciler = reconciler_new(self->owner, self, loop);
     self->log_fd =
         loop_fd_add(loop, catalog_log_fd(self->parts.log), LOOP_READ, raftd_on_log_ready, self);

@@ -98,9 +98,9 @@ static uint64_t given_bytes = UINT64_MAX;
 static uint64_t given_connections = UINT64_MAX;
 static uint64_t given_publish_rate = UINT64_MAX;
 static const struct option_spec quota_set_specs[] = {
-    {"streams", 0, OPTION_NUMBER, &given_streams, "N", "streams, deleted ones included"},
+    {"streams", 0, OPTION_NUMBER, &given_streams, "N", "streams; deleted ones give way"},
     {"groups", 0, OPTION_NUMBER, &given_groups, "N",
-     "consumer groups, those of deleted streams included"},
+     "consumer groups; those of deleted streams give way"},
     {"bytes", 0, OPTION_SIZE, &given_bytes, "SIZE", "bytes that its streams store"},
     {"connections", 0, OPTION_NUMBER, &given_connections, "N", "connections of its users"},
     {"publish-rate", 0, OPTION_SIZE, &given_publish_rate, "SIZE",

@@ -368,15 +368,12 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
     }
 }
 
-/* How many more streams the namespace's quota allows. Deleted ones count. */
+/* How many more streams the namespace's quota allows. Deleted ones give way. */
 static uint64_t streams_left(const struct kafka_call *call, uint64_t quota)
 {
     const struct catalog *catalog = call->frontd->catalog;
     uint64_t used = 0;
     WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
-        used += span_equal(stream->namespace_, call->session->namespace_);
-    }
-    WALK_EACH (const struct catalog_stream, stream, catalog_next_deleted, catalog) {
         used += span_equal(stream->namespace_, call->session->namespace_);
     }
     return quota > used ? quota - used : 0;
@@ -412,10 +409,8 @@ static void changes_check_quota(struct kafka_call *call)
         } else if (needed > 1) {
             const struct rules_wish about = {ACCESS_ENSURE, RULES_STREAM, change->name, {0}};
             audit_refusal(call->session, "change refused", &about, "QUOTA: too many partitions");
-            change_fail(
-                change, KAFKA_POLICY_VIOLATION,
-                "the namespace's quota of streams has no room for these partitions. Deleted ones "
-                "count; to free one: adminctl stream delete NAME --now --yes NAME");
+            change_fail(change, KAFKA_POLICY_VIOLATION,
+                        "the namespace's quota of streams has no room for these partitions");
         }
     }
 }

@@ -22,6 +22,7 @@ struct raftd {
     struct steady *steady;
     bool has_replayed_deletion; /* at the start, before the clock was open */
     struct reaper *reaper;
+    struct room_maker *room_maker;
     struct reconciler *reconciler;
     struct joining *joining;
     struct membership *membership;

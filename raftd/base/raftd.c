@@ -168,8 +168,10 @@ static int raftd_log(struct raftd *self, Railgun__CatalogCommand *command, uint6
 {
     command->has_now_us = 1;
     command->now_us = timesource_real_us(self->parts.time);
-    command->has_steady_us = 1;
-    command->steady_us = steady_us(self->steady);
+    if (!command->has_steady_us) {
+        command->has_steady_us = 1;
+        command->steady_us = steady_us(self->steady);
+    }
     LOCAL_BUF(packed);
     scan_pack(&packed, &command->base);
     /* A raftd stops for good at a command that it cannot read. Earlier releases read commands with

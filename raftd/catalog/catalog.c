@@ -20,8 +20,7 @@ struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
     self->groups_by_id = hash64_new();
     self->exchanges = hash_new();
     self->endpoints = hash_new();
-    self->hints = mem_new(HINT_BITS / 8);
-    self->subjects = subject_index_new();
+    self->index = index_new();
     self->rosters.by_key = hash_new();
     self->users = users_new();
     self->mode.level = CLUSTER_LEVEL_OLDEST;
@@ -41,10 +40,12 @@ void catalog_destroy(struct catalog **self)
     }
     HASH64_EACH (void, object, catalog->groups_by_id) {
         struct catalog_group *group = (struct catalog_group *) object;
+        index_remove_group(catalog->index, group);
         catalog_group_destroy(&group);
     }
     HASH64_EACH (void, object, catalog->streams_by_group) {
         struct catalog_stream *stream = (struct catalog_stream *) object;
+        index_remove_stream(catalog->index, stream);
         catalog_stream_destroy(&stream);
     }
     HASH_EACH (void, object, catalog->exchanges) {
@@ -62,8 +63,7 @@ void catalog_destroy(struct catalog **self)
     hash64_destroy(&catalog->streams_by_group);
     hash_destroy(&catalog->streams);
     mem_free(catalog->nodes);
-    mem_free(catalog->hints);
-    subject_index_destroy(&catalog->subjects);
+    index_destroy(&catalog->index);
     rosters_release(&catalog->rosters);
     users_destroy(&catalog->users);
     MEM_FREE(*self);
@@ -198,72 +198,43 @@ static void catalog_decide_exchange(const struct catalog *self,
     }
 }
 
-/* A deleted stream counts towards the limits until its grace period is over, or until it is deleted
- * for ever. */
-#define FREE_NOW "; to free a deleted one: adminctl stream delete NAME --now --yes NAME"
-
-static const Railgun__Quota *quota_of(const struct catalog *self,
-                                      const struct ensure_request *request)
+static bool fits_quota(const struct catalog *self, const struct ensure_request *request,
+                       enum catalog_resource resource, uint64_t added)
 {
     bool is_free = request->has_origin && self->mode.level >= CLUSTER_LEVEL_REPAIR;
-    return is_free ? NULL : users_quota(self->users, request->namespace_);
+    return is_free || catalog_fits_quota(self, request->namespace_, resource, added);
 }
 
-uint64_t catalog_streams_in(const struct catalog *self, struct span namespace_)
-{
-    if (self->others != NULL) {
-        return hash64_count(self->streams_by_group) - self->others->streams;
-    }
-    uint64_t count = 0;
-    HASH64_EACH (const struct catalog_stream, stream, self->streams_by_group) {
-        count += span_equal(catalog_stream_namespace(stream), namespace_);
-    }
-    return count;
-}
+/* A client gets such a refusal only if no deleted stream can make room. */
+#define DELETED_NOTE ". Deleted streams count while they hold outputs, and during a recovery"
 
-uint64_t catalog_groups_in(const struct catalog *self, struct span namespace_)
+static const char *with_note(const struct catalog *self, const char *plain, const char *noted)
 {
-    if (self->others != NULL) {
-        return hash64_count(self->groups_by_id) - self->others->groups;
-    }
-    uint64_t count = 0;
-    WALK_EACH (const struct catalog_group, group, catalog_next_group, self) {
-        count += span_equal(catalog_stream_namespace(group->stream), namespace_);
-    }
-    return count;
+    return self->is_applying && catalog_deleted_count(self) != 0 ? noted : plain;
 }
+#define LIMIT_TEXT(self, text) with_note(self, text, text DELETED_NOTE)
 
 const char *catalog_streams_problem(const struct catalog *self,
                                     const struct ensure_request *request, unsigned count)
 {
-    if (hash64_count(self->streams_by_group) + count > CATALOG_STREAMS_MAX) {
-        return "no more streams can be created: there are 100,000, deleted ones included" FREE_NOW;
+    if (!catalog_fits_cluster(self, CATALOG_STREAMS, count, 0)) {
+        return LIMIT_TEXT(self, "no more streams can be created: there are 100,000");
     }
-    const Railgun__Quota *quota = quota_of(self, request);
-    if (quota == NULL || quota->streams == 0 ||
-        hash64_count(self->streams_by_group) + count <= quota->streams) {
-        return NULL;
-    }
-    return catalog_streams_in(self, request->namespace_) + count > quota->streams
-               ? "no more streams can be created: the namespace has as many as its quota allows, "
-                 "deleted ones included" FREE_NOW
-               : NULL;
+    return fits_quota(self, request, CATALOG_STREAMS, count)
+               ? NULL
+               : LIMIT_TEXT(self, "no more streams can be created: the namespace has as many as "
+                                  "its quota allows");
 }
 
 /* Why no group can be created in this namespace, or NULL. */
 static const char *groups_problem(const struct catalog *self, const struct ensure_request *request)
 {
-    if (hash64_count(self->groups_by_id) >= CATALOG_GROUPS_MAX) {
-        return "there are 100,000 groups, those of deleted streams included" FREE_NOW;
+    if (!catalog_fits_cluster(self, CATALOG_GROUPS, 1, 0)) {
+        return LIMIT_TEXT(self, "there are 100,000 groups");
     }
-    const Railgun__Quota *quota = quota_of(self, request);
-    if (quota == NULL || quota->groups == 0 || hash64_count(self->groups_by_id) < quota->groups) {
-        return NULL;
-    }
-    return catalog_groups_in(self, request->namespace_) >= quota->groups
-               ? "the namespace has as many groups as its quota allows, those "
-                 "of deleted streams included" FREE_NOW
-               : NULL;
+    return fits_quota(self, request, CATALOG_GROUPS, 1)
+               ? NULL
+               : LIMIT_TEXT(self, "the namespace has as many groups as its quota allows");
 }
 
 /* Why a group (NULL: a new one) cannot get the filter of `spec`, or NULL. Each daemon keeps all
@@ -271,30 +242,20 @@ static const char *groups_problem(const struct catalog *self, const struct ensur
 static const char *filters_problem(const struct catalog *self, const struct catalog_stream *stream,
                                    const struct catalog_group *group, const struct spec *spec)
 {
-    enum { ALL_FILTERS_SIZE_MAX = 16 << 20 };
-    size_t of_stream = strlen(spec_text(spec, SPEC_GROUP_FILTER));
-    size_t of_all = of_stream;
-    if (of_stream <= SHORT_FILTER_SIZE) {
-        return NULL;
-    }
-    WALK_EACH (const struct catalog_group, other, catalog_next_group, self) {
-        size_t size = strlen(spec_text(&other->spec, SPEC_GROUP_FILTER));
-        if (other != group && size > SHORT_FILTER_SIZE) {
-            of_all += size;
-            of_stream += other->stream == stream ? size : 0;
-        }
-    }
-    return of_stream > STREAM_FILTERS_SIZE_MAX || of_all > ALL_FILTERS_SIZE_MAX
-               ? "filters over 1 KiB may have 4 MiB in a stream, and 16 MiB in all streams, "
-                 "deleted ones included"
-               : NULL;
+    uint64_t added = index_filter_bytes(spec);
+    uint64_t freed = group != NULL ? group->filter_bytes : 0;
+    bool fits = stream->uses[CATALOG_FILTER_BYTES] + added - freed <= STREAM_FILTERS_SIZE_MAX &&
+                catalog_fits_cluster(self, CATALOG_FILTER_BYTES, added, freed);
+    return added == 0 || fits
+               ? NULL
+               : "filters over 1 KiB may have 4 MiB in a stream, and 16 MiB in all streams";
 }
 
 const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,
                                      const struct catalog_stream *stream, const struct spec *spec)
 {
     struct span subjects = span_of(spec_text(spec, SPEC_STREAM_SUBJECTS));
-    return subject_index_overlaps(self->subjects, stream, namespace_, subjects)
+    return subject_index_overlaps(self->index->subjects, stream, namespace_, subjects)
                ? "subjects: they " PHRASE_SUBJECTS_OVERLAP " with those of another stream"
                : NULL;
 }
@@ -370,7 +331,15 @@ void catalog_decide_by_version(const struct catalog *self, const struct ensure_r
 
 void catalog_tell(const struct catalog *self, const struct catalog_change *change)
 {
-    hints_add(self, change->stream, change->group);
+    if (change->stream != NULL) {
+        index_put_stream(self, change->stream);
+    }
+    if (change->group != NULL) {
+        index_put_group(self, change->group);
+    }
+    if (change->exchange != NULL) {
+        index_put_exchange(self, change->exchange);
+    }
     if (self->on_change != NULL) {
         self->on_change(self->ud, change);
     }
@@ -383,9 +352,9 @@ void catalog_add_stream(struct catalog *self, struct catalog_stream *stream)
         old = hash_put(self->streams, span_of(stream->key), stream);
         INVARIANT(old == NULL);
     }
-    hints_add(self, stream, NULL);
     old = hash64_put(self->streams_by_group, stream->log_group, stream);
     INVARIANT(old == NULL);
+    index_put_stream(self, stream);
 }
 
 void catalog_add_group(struct catalog *self, struct catalog_group *group)
@@ -395,15 +364,16 @@ void catalog_add_group(struct catalog *self, struct catalog_group *group)
         old = hash_put(self->groups, span_of(group->key), group);
         INVARIANT(old == NULL);
     }
-    hints_add(self, NULL, group);
     old = hash64_put(self->groups_by_id, group->id, group);
     INVARIANT(old == NULL);
+    index_put_group(self, group);
 }
 
 void catalog_add_exchange(struct catalog *self, struct catalog_exchange *exchange)
 {
     void *old = hash_put(self->exchanges, span_of(exchange->key), exchange);
     INVARIANT(old == NULL);
+    index_put_exchange(self, exchange);
 }
 
 /* --- commands --- */
@@ -760,7 +730,11 @@ int catalog_apply(struct catalog *self, uint64_t index, struct span command,
         return ERR_BAD_FORMAT;
     }
     struct catalog_outcome outcome = {0};
+    self->is_applying = true;
     int error = catalog_apply_command(self, message, &outcome);
+    self->is_applying = false;
+    INVARIANT(index_has_all(self));
+    INVARIANT_SLOW(index_is_exact_if_due(self));
     if (error != 0) {
         return error;
     }

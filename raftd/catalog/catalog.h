@@ -25,6 +25,7 @@ enum {
     CATALOG_GROUPS_MAX = 100000,
     CATALOG_EXCHANGES_MAX = 10000,
     CATALOG_ENDPOINTS_MAX = 1024,
+    CATALOG_DELETED_QUEUES = 500, /* in a namespace; beyond that, new queues displace them */
 };
 
 struct catalog;
@@ -79,7 +80,7 @@ const struct catalog_group *catalog_find_group(const struct catalog *self, struc
 const struct catalog_exchange *catalog_find_exchange(const struct catalog *self, struct span key);
 const struct catalog_endpoint *catalog_find_endpoint(const struct catalog *self, struct span key);
 /* Why there is no stream of this name: ERR_STREAM_DELETED if one is in its grace period, else
- * ERR_NOT_FOUND. Searches all streams. */
+ * ERR_NOT_FOUND. */
 int catalog_missing(const struct catalog *self, struct span namespace_, struct span name);
 /* Find deleted streams whose grace period is over: writes at most `max` of their log groups, and
  * returns how many. *ret_next_us: when more are due; UINT64_MAX: never. Times are of the steady
@@ -118,7 +119,8 @@ const struct users *catalog_users(const struct catalog *self);
 uint64_t catalog_stored(const struct catalog *self, struct span namespace_,
                         const Railgun__Ensure *ensure, const struct spec **ret_spec);
 
-/* What this request would do now. The caller releases the decision. */
+/* What this request would do now, if deleted streams made room for it. The caller releases the
+ * decision. */
 void catalog_decide(const struct catalog *self, const struct ensure_request *request,
                     struct ensure_decision *ret_decision);
 
@@ -170,6 +172,22 @@ int catalog_try_steps(struct catalog *self, struct span message, struct catalog_
 int catalog_steps_compress(struct span message, struct buf *out);
 bool catalog_steps_are_refused(const struct catalog_steps *self);
 void catalog_steps_release(struct catalog_steps *self);
+
+/* A choice of deleted streams that end early, oldest deletion first. */
+struct catalog_room {
+    bool (*may_end)(void *ud, const struct catalog_stream *stream);
+    void *ud;
+    struct hash64 *chosen; /* gets the streams by log group */
+    /* for a command: a hash of the names that it ensures. It is set before may_end is called */
+    uint64_t subject;
+};
+/* Choose the streams that are in the way of an encoded CatalogCommand with `ensure` or `steps`.
+ * Chooses none unless that is enough for the command to succeed. */
+void catalog_choose_for_command(const struct catalog *self, struct span command,
+                                struct catalog_room *room);
+/* Choose the deleted queues whose places these new queues take. */
+void catalog_choose_for_queues(const struct catalog *self, const uint64_t *log_groups, size_t count,
+                               struct catalog_room *room);
 
 struct catalog_outcome {
     enum catalog_command command;

@@ -39,9 +39,8 @@ static bool may_wait(const struct catalog *self, const struct spec *group)
 static bool is_dead_letter_stream(const struct catalog *self, struct span namespace_,
                                   struct span name, bool ignores_chains)
 {
-    const struct catalog_group *group;
-    bool may_be = hints_may_take_dead_letters(self, namespace_, name);
-    for (size_t cursor = 0; may_be && (group = catalog_next_group(self, &cursor)) != NULL;) {
+    const struct list *groups = index_dead_letters(self->index, namespace_, name);
+    LIST_EACH (const struct catalog_group, group, groups, dlq_link) {
         if (group->stream->deleted_us == 0 && span_equal(dlq_name(&group->spec), name) &&
             span_equal(catalog_stream_namespace(group->stream), namespace_) &&
             !(ignores_chains && may_chain(self, &group->spec))) {

@@ -14,7 +14,8 @@ static const char DELETE_IN_USE[] =
     "the name is in use by another stream: delete that one first, or give a new name (--as)";
 static const char DELETE_SEVERAL[] =
     "several streams with that name were deleted: give the ID of one (stream ls --deleted)";
-static const char DELETE_NONE[] = "no deleted stream with that name; its grace period may be over";
+static const char DELETE_NONE[] =
+    "no deleted stream with that name; its grace period may be over, or it has made room";
 static const char DELETE_BOUND[] =
     "a table of timers is deleted and undeleted with its stream. To "
     "drop all timers: adminctl stream set STREAM --timers false --allow-data-loss";
@@ -32,6 +33,7 @@ void catalog_forget_exchange(struct catalog *self, struct catalog_exchange *exch
 {
     /* cannot fail: the exchange is in the table */
     (void) hash_remove(self->exchanges, span_of(exchange->key));
+    index_remove_exchange(self->index, exchange);
     catalog_exchange_destroy(&exchange);
 }
 
@@ -49,6 +51,7 @@ void catalog_forget_group(struct catalog *self, struct catalog_group *group)
     }
     /* cannot fail: the group is in the table */
     (void) hash64_remove(self->groups_by_id, group->id);
+    index_remove_group(self->index, group);
     catalog_group_destroy(&group);
 }
 
@@ -64,7 +67,7 @@ void catalog_drop_stream(struct catalog *self, struct catalog_stream *stream)
     }
     /* cannot fail: the stream is in the table */
     (void) hash64_remove(self->streams_by_group, stream->log_group);
-    subject_index_set(self->subjects, stream, span_of(""), span_of(""));
+    index_remove_stream(self->index, stream);
     catalog_stream_destroy(&stream);
 }
 
@@ -105,16 +108,24 @@ void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream
 
 /* --- finding deleted streams --- */
 
-/* Count the deleted streams with this name and `id` (NULL: any). *ret_stream is one of them. */
-static unsigned catalog_find_deleted(const struct catalog *self, struct span key,
-                                     const struct uuid *id, struct catalog_stream **ret_stream)
+/* Count the deleted streams with this name and `id` (NULL: any), up to two. *ret_stream is one of
+ * them. */
+static unsigned catalog_find_deleted(const struct catalog *self, struct span namespace_,
+                                     struct span name, const struct uuid *id,
+                                     struct catalog_stream **ret_stream)
 {
     unsigned count = 0;
-    HASH64_EACH (struct catalog_stream, stream, self->streams_by_group) {
-        if (stream->deleted_us != 0 && span_equal(span_of(stream->key), key) &&
+    const struct list *namesakes = index_deleted(self->index, namespace_, name);
+    LIST_EACH (const struct deleted_stream, entry, namesakes, namesakes) {
+        struct catalog_stream *stream = entry->stream;
+        if (span_is(name, stream->name) &&
+            span_equal(catalog_stream_namespace(stream), namespace_) &&
             (id == NULL || uuid_equal(id, catalog_stream_sender(stream)))) {
             *ret_stream = stream;
             count++;
+        }
+        if (count == 2) {
+            break;
         }
     }
     return count;
@@ -122,21 +133,18 @@ static unsigned catalog_find_deleted(const struct catalog *self, struct span key
 
 int catalog_missing(const struct catalog *self, struct span namespace_, struct span name)
 {
-    LOCAL_BUF(key);
     struct catalog_stream *stream;
-    name_join(&key, namespace_, name);
-    bool is_deleted = catalog_deleted_count(self) > 0 &&
-                      catalog_find_deleted(self, buf_span(&key), NULL, &stream) > 0;
-    return is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND;
+    return catalog_find_deleted(self, namespace_, name, NULL, &stream) > 0 ? ERR_STREAM_DELETED
+                                                                           : ERR_NOT_FOUND;
 }
 
 /* The deleted stream that a request means. Returns 0, ERR_NOT_FOUND, or ERR_BAD_REQUEST if there
  * are several. */
-static int catalog_choose_deleted(const struct catalog *self, struct span key,
-                                  const struct uuid *id, struct catalog_stream **ret_stream,
-                                  const char **ret_detail)
+static int catalog_choose_deleted(const struct catalog *self, const char *namespace_,
+                                  const char *name, const struct uuid *id,
+                                  struct catalog_stream **ret_stream, const char **ret_detail)
 {
-    unsigned count = catalog_find_deleted(self, key, id, ret_stream);
+    unsigned count = catalog_find_deleted(self, span_of(namespace_), span_of(name), id, ret_stream);
     if (count == 1) {
         return 0;
     }
@@ -157,8 +165,7 @@ static uint64_t catalog_grace_ms(const struct catalog_stream *stream)
     return stream->spec.numbers[SPEC_STREAM_DELETE_GRACE];
 }
 
-/* The end of a grace period that began at `from_us`. */
-static uint64_t catalog_grace_end_us(const struct catalog_stream *stream, uint64_t from_us)
+uint64_t catalog_grace_end_us(const struct catalog_stream *stream, uint64_t from_us)
 {
     uint64_t due_us;
     if (__builtin_mul_overflow(catalog_grace_ms(stream), 1000, &due_us) ||
@@ -219,10 +226,8 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
         outcome->error = stream != NULL ? ERR_STREAM_CHANGED : ERR_NOT_FOUND;
         return;
     }
-    LOCAL_BUF(key);
-    name_join(&key, span_of(message->namespace_), span_of(what->name));
-    outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &stream,
-                                            &outcome->detail);
+    outcome->error = catalog_choose_deleted(self, message->namespace_, what->name,
+                                            has_id ? &id : NULL, &stream, &outcome->detail);
     if (outcome->error == 0 && message->has_deleted_us &&
         message->deleted_us != stream->deleted_us) {
         outcome->error = ERR_NOT_FOUND; /* it was undeleted meanwhile, and has a new grace period */
@@ -375,10 +380,8 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
                    strcmp(what->new_name, what->name) != 0;
     struct catalog_stream *living =
         catalog_stream_of(self, namespace_, span_of(renames ? what->new_name : what->name));
-    LOCAL_BUF(key);
-    name_join(&key, span_of(message->namespace_), span_of(what->name));
-    outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &deleted,
-                                            &outcome->detail);
+    outcome->error = catalog_choose_deleted(self, message->namespace_, what->name,
+                                            has_id ? &id : NULL, &deleted, &outcome->detail);
     bool had_name =
         living != NULL && (!renames || span_is(buf_span(&living->former_name), what->name));
     if (living != NULL &&
@@ -414,20 +417,22 @@ void catalog_apply_reap(struct catalog *self, const Railgun__CatalogReap *messag
 size_t catalog_reapable(const struct catalog *self, uint64_t steady_us, uint64_t *log_groups,
                         size_t max, uint64_t *ret_next_us)
 {
+    struct heap *by_due = &self->index->by_due;
     size_t count = 0;
-    uint64_t next_us = UINT64_MAX;
-    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self) {
-        if (stream->deleted_us == 0) {
-            continue;
+    *ret_next_us = UINT64_MAX;
+    while (by_due->count != 0) {
+        const struct deleted_stream *next =
+            LIST_ENTRY(heap_peek(by_due), struct deleted_stream, by_due);
+        if (next->due_us > steady_us || count == max) {
+            *ret_next_us = next->due_us;
+            break;
         }
-        uint64_t due_us = catalog_grace_end_us(stream, stream->deleted_steady_us);
-        if (due_us <= steady_us && count < max) {
-            log_groups[count++] = stream->log_group;
-        } else if (due_us < next_us) {
-            next_us = due_us;
-        }
+        log_groups[count++] = next->stream->log_group;
+        (void) heap_pop(by_due); /* returns `next` */
     }
-    *ret_next_us = next_us;
+    for (size_t i = 0; i < count; i++) {
+        heap_push(by_due, &catalog_find_log_group(self, log_groups[i])->as_deleted->by_due);
+    }
     return count;
 }
 

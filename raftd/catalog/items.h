@@ -56,6 +56,15 @@ struct catalog_placement {
     struct catalog_repair repair;
 };
 
+/* What is limited for all streams together. */
+enum catalog_resource {
+    CATALOG_STREAMS,
+    CATALOG_GROUPS,
+    CATALOG_FILTER_BYTES,
+    CATALOG_BINDING_BYTES,
+    CATALOG_RESOURCES,
+};
+
 struct catalog_stream {
     char *key;        /* owned: "namespace/name" */
     const char *name; /* points into the key */
@@ -77,6 +86,10 @@ struct catalog_stream {
     struct list groups; /* list of catalog_group.link */
     size_t group_count;
     uint64_t snapshot; /* in a follower: the last snapshot that contained the stream */
+    /* Only index.c changes these: */
+    uint64_t uses[CATALOG_RESOURCES]; /* with its groups */
+    struct namespace_usage *counted_in;
+    struct deleted_stream *as_deleted; /* NULL: it is not deleted */
 };
 
 struct catalog_group {
@@ -90,6 +103,11 @@ struct catalog_group {
     uint64_t locked; /* locked fields, one bit each */
     struct spec spec;
     uint64_t snapshot; /* in a follower: the last snapshot that contained the group */
+    /* Only index.c changes these: */
+    bool is_counted;
+    uint64_t filter_bytes;
+    uint64_t dlq_hash;
+    struct list dlq_link;
 };
 
 struct catalog_exchange {
@@ -99,7 +117,8 @@ struct catalog_exchange {
     uint64_t created_us;
     uint64_t changed_at; /* as in a stream */
     struct spec spec;
-    uint64_t snapshot; /* in a follower: the last snapshot that contained the exchange */
+    uint64_t snapshot;      /* in a follower: the last snapshot that contained the exchange */
+    uint64_t binding_bytes; /* as index.c has counted them */
 };
 
 struct catalog_endpoint {

@@ -7,12 +7,8 @@
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/rosters.h"
 #include "raftd/catalog/catalog.h"
+#include "raftd/catalog/index.h"
 #include "raftd/spec/subject_index.h"
-
-struct catalog_counts {
-    uint64_t streams;
-    uint64_t groups;
-};
 
 struct catalog {
     struct hash *streams;            /* streams by key, without deleted ones */
@@ -21,8 +17,7 @@ struct catalog {
     struct hash64 *groups_by_id;     /* all groups by ID */
     struct hash *exchanges;          /* exchanges by key */
     struct hash *endpoints;          /* endpoints by key */
-    uint8_t *hints;                  /* see hints.c */
-    struct subject_index *subjects;  /* of `streams` */
+    struct catalog_index *index;
     struct uuid cluster;
     uint64_t node;
     uint64_t node_created_us;
@@ -39,19 +34,13 @@ struct catalog {
     bool in_snapshot;  /* a snapshot is being received */
     bool is_behind;    /* changes could not be read: a new snapshot is needed */
     uint64_t snapshot; /* number of the last snapshot */
-    /* Only set while steps.c runs commands: */
-    struct catalog_undo *undo;           /* if they are only tried */
-    const struct catalog_counts *others; /* of all namespaces except theirs */
+    /* A command is being applied. Only then do deleted streams count towards limits: a forecast
+     * leaves them out, because the leader ends them if a command needs their room. */
+    bool is_applying;
+    struct catalog_undo *undo; /* only set while steps.c tries commands */
     catalog_change_fn *on_change;
     void *ud;
 };
-
-enum { HINT_BITS = 1 << 22 };
-/* Note a stream or group that is new or has changed. Each may be NULL. */
-void hints_add(const struct catalog *self, const struct catalog_stream *stream,
-               const struct catalog_group *group);
-bool hints_may_take_dead_letters(const struct catalog *self, struct span namespace_,
-                                 struct span name);
 
 /* Why `stream` (NULL: a new one) cannot have the subjects of `spec`, or NULL. */
 const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,
@@ -60,9 +49,15 @@ const char *catalog_subjects_problem(const struct catalog *self, struct span nam
 const char *catalog_streams_problem(const struct catalog *self,
                                     const struct ensure_request *request, unsigned count);
 
-/* What counts towards the quota of a namespace. */
-uint64_t catalog_streams_in(const struct catalog *self, struct span namespace_);
-uint64_t catalog_groups_in(const struct catalog *self, struct span namespace_);
+/* In room.c: is the limit kept if so much is added, and so much is freed? */
+bool catalog_fits_cluster(const struct catalog *self, enum catalog_resource resource,
+                          uint64_t added, uint64_t freed);
+bool catalog_fits_quota(const struct catalog *self, struct span namespace_,
+                        enum catalog_resource resource, uint64_t added);
+/* Choose the streams without which the trial's result keeps all limits. `before` is what the
+ * cluster used before the trial. */
+void catalog_choose_for_trial(const struct catalog *trial, struct span namespace_,
+                              const struct usage *before, struct catalog_room *room);
 
 /* An Ensure must call this before it changes an object, so that a trial can be undone. */
 void catalog_before_change(const struct catalog *self, uint64_t *version, struct spec *spec);
@@ -220,6 +215,8 @@ void catalog_group_take(struct catalog_group *group, const Railgun__CatalogGroup
 const struct catalog_stream *
 catalog_namesake(const struct catalog *self, const struct catalog_stream *stream, const char *name);
 
+/* The end of the stream's grace period, if it began at `from_us`. */
+uint64_t catalog_grace_end_us(const struct catalog_stream *stream, uint64_t from_us);
 /* Mark the stream as deleted: its name and those of its groups become free, the rest stays. */
 void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
                           const struct catalog_time *time);

@@ -6,8 +6,6 @@
 #include "common/base/err.h"
 #include "raftd/spec/queues.h"
 
-enum { SHORT_BINDINGS_SIZE = 1 << 10, ALL_BINDINGS_SIZE_MAX = 16 << 20 };
-
 void catalog_stamp(const struct catalog *self, uint64_t *changed_at)
 {
     if (self->undo == NULL && self->mode.level >= CLUSTER_LEVEL_QUEUES) {
@@ -65,27 +63,13 @@ bool catalog_is_unchanged(const struct catalog *self, bool is_exchange, struct s
            (object.changed_at <= since || object.changed_at == self->applied + 1);
 }
 
-static size_t size_if_long(const struct spec *spec)
-{
-    return spec != NULL && spec_bindings_size(spec) > SHORT_BINDINGS_SIZE ? spec_bindings_size(spec)
-                                                                          : 0;
-}
-
 /* Each daemon keeps all bindings in memory. `current` may be NULL. */
 static bool bindings_fit(const struct catalog *self, const struct spec *current,
                          const struct spec *next)
 {
-    if (size_if_long(next) <= size_if_long(current)) {
-        return true;
-    }
-    size_t size = size_if_long(next) - size_if_long(current);
-    HASH64_EACH (const struct catalog_stream, stream, self->streams_by_group) {
-        size += size_if_long(&stream->spec);
-    }
-    HASH_EACH (const struct catalog_exchange, exchange, self->exchanges) {
-        size += size_if_long(&exchange->spec);
-    }
-    return size <= ALL_BINDINGS_SIZE_MAX;
+    uint64_t added = index_binding_bytes(next);
+    uint64_t freed = index_binding_bytes(current);
+    return added <= freed || catalog_fits_cluster(self, CATALOG_BINDING_BYTES, added, freed);
 }
 
 /* Like a change with the next version, so that the rules for copies and frozen streams hold. */
@@ -134,8 +118,7 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
     } else if (!bindings_fit(self, object.spec, next)) {
         ensure_decision_release(ret_decision);
         ensure_decide_error(ERR_QUOTA,
-                            "bindings over 1 KiB may have 16 MiB in all streams and exchanges, "
-                            "deleted streams included",
+                            "bindings over 1 KiB may have 16 MiB in all streams and exchanges",
                             ret_decision);
     }
 }

@@ -9,6 +9,8 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
 enum { STEPS_BYTES_MAX = 64 << 20 };
@@ -47,6 +49,7 @@ void catalog_drop_in_ensure(struct catalog *self, struct catalog_stream *stream)
         return;
     }
     catalog_free_names(self, stream);
+    index_remove_stream(self->index, stream);
     (void) hash64_remove(self->streams_by_group, stream->log_group);   /* returns the stream */
     (void) hash64_put(self->undo->dropped, stream->log_group, stream); /* the key is new */
 }
@@ -56,12 +59,19 @@ static void undo_trial(struct catalog *trial, const struct catalog *self)
 {
     for (size_t i = trial->undo->count; i != 0; i--) {
         const struct before *before = &trial->undo->changes[i - 1];
-        bool is_stream = before->spec_at->kind == SPEC_STREAM;
+        enum spec_kind kind = before->spec_at->kind;
         spec_release(before->spec_at);
         *before->spec_at = before->spec;
         *before->version_at = before->version;
-        if (is_stream) {
-            hints_add(trial, LIST_ENTRY(before->spec_at, struct catalog_stream, spec), NULL);
+        if (kind == SPEC_STREAM) {
+            index_put_stream(trial, LIST_ENTRY(before->spec_at, struct catalog_stream, spec));
+        } else if (kind == SPEC_GROUP) {
+            index_put_group(trial, LIST_ENTRY(before->spec_at, struct catalog_group, spec));
+        } else if (before->version != 0) {
+            index_put_exchange(trial, LIST_ENTRY(before->spec_at, struct catalog_exchange, spec));
+        } else { /* its creation was its first change */
+            catalog_drop_exchange(trial,
+                                  LIST_ENTRY(before->spec_at, struct catalog_exchange, spec));
         }
     }
     for (uint64_t id = self->next_group_id; id < trial->next_group_id; id++) {
@@ -77,11 +87,6 @@ static void undo_trial(struct catalog *trial, const struct catalog *self)
     }
     HASH64_EACH (struct catalog_stream, stream, trial->undo->dropped) {
         catalog_add_stream(trial, stream);
-    }
-    HASH_EACH (struct catalog_exchange, exchange, trial->exchanges) {
-        if (exchange->version == 0) {
-            catalog_drop_exchange(trial, exchange);
-        }
     }
 }
 
@@ -147,14 +152,9 @@ static int run(struct catalog *self, struct span message, uint64_t now_us,
     struct catalog_steps_view all;
     int error = catalog_steps_view_read(message, &all);
     struct catalog_steps steps = {MEM_NEW_ARRAY(all.commands.count + 1, struct catalog_step), 0};
-    const struct catalog_counts others = {
-        hash64_count(self->streams_by_group) - catalog_streams_in(self, all.namespace_),
-        hash64_count(self->groups_by_id) - catalog_groups_in(self, all.namespace_)};
-    self->others = &others;
     for (struct span command; error == 0 && view_next_bytes(&all.commands, &command);) {
         error = run_step(self, all.namespace_, command, now_us, &steps.items[steps.count++]);
     }
-    self->others = NULL;
     if (error != 0) {
         catalog_steps_release(&steps);
         return ERR_BAD_FORMAT;
@@ -163,8 +163,25 @@ static int run(struct catalog *self, struct span message, uint64_t now_us,
     return 0;
 }
 
-static int try_at(struct catalog *self, struct span message, uint64_t now_us,
-                  struct catalog_steps *ret_steps)
+static struct span namespace_of(struct span message)
+{
+    struct span name = catalog_steps_view(message).namespace_;
+    return name.size != 0 ? name : span_of(NAME_NAMESPACE);
+}
+
+static uint64_t subject_of(struct span message)
+{
+    uint64_t hash = hash_bytes(namespace_of(message), 0);
+    VIEW_EACH (catalog_command, command, catalog_steps_view(message).commands) {
+        struct ensure_view ensure = ensure_view(catalog_ensure_view(command.ensure).ensure);
+        hash = hash_bytes(ensure.group, hash_bytes(ensure.name, hash));
+    }
+    return hash;
+}
+
+/* `room` may be NULL. Else it gets the deleted streams that are in the way. */
+static int try_at(const struct catalog *self, struct span message, uint64_t now_us,
+                  struct catalog_room *room, struct catalog_steps *ret_steps)
 {
     struct catalog_undo undo = {.dropped = hash64_new()};
     struct catalog trial = *self;
@@ -172,12 +189,16 @@ static int try_at(struct catalog *self, struct span message, uint64_t now_us,
         hash_count(self->streams) + hash_count(self->groups) + hash_count(self->exchanges);
     trial.on_change = NULL;
     trial.undo = &undo;
-    trial.hints = mem_copy(self->hints, HINT_BITS / 8);
+    const struct usage before = self->index->cluster;
     int error = run(&trial, message, now_us, ret_steps);
+    if (room != NULL && error == 0 && !catalog_steps_are_refused(ret_steps)) {
+        room->subject = subject_of(message);
+        catalog_choose_for_trial(&trial, namespace_of(message), &before, room);
+    }
     undo_trial(&trial, self);
+    INVARIANT(memcmp(before.all, self->index->cluster.all, sizeof(before.all)) == 0);
     INVARIANT(objects ==
               hash_count(self->streams) + hash_count(self->groups) + hash_count(self->exchanges));
-    mem_free(trial.hints);
     mem_free(undo.changes);
     hash64_destroy(&undo.dropped);
     return error;
@@ -185,7 +206,7 @@ static int try_at(struct catalog *self, struct span message, uint64_t now_us,
 
 int catalog_try_steps(struct catalog *self, struct span message, struct catalog_steps *ret_steps)
 {
-    return try_at(self, message, 0, ret_steps);
+    return try_at(self, message, 0, NULL, ret_steps);
 }
 
 int catalog_steps_compress(struct span message, struct buf *out)
@@ -199,18 +220,43 @@ int catalog_steps_compress(struct span message, struct buf *out)
     return 0;
 }
 
+static int decompress(struct span compressed, struct buf *out)
+{
+    size_t size = ZSTD_getFrameContentSize(compressed.data, compressed.size); /* errors are huge */
+    if (size > STEPS_BYTES_MAX ||
+        ZSTD_decompress(buf_reserve(out, size), size, compressed.data, compressed.size) != size) {
+        return ERR_BAD_FORMAT;
+    }
+    buf_advance(out, size);
+    return 0;
+}
+
+void catalog_choose_for_command(const struct catalog *self, struct span command,
+                                struct catalog_room *room)
+{
+    LOCAL_SECRET(message);
+    struct catalog_command_view given = catalog_command_view(command);
+    struct catalog_steps steps = {0};
+    if (given.has_ensure) {
+        VIEW_WRITE(&message, catalog_steps,
+                   .namespace_ = catalog_ensure_view(given.ensure).namespace_);
+        pb_append_bytes(&message, CATALOG_STEPS__COMMANDS, command);
+    }
+    if ((given.has_ensure || decompress(given.steps, &message) == 0) &&
+        try_at(self, buf_span(&message), given.now_us, room, &steps) == 0) {
+        catalog_steps_release(&steps);
+    }
+}
+
 int catalog_apply_steps(struct catalog *self, struct span compressed, uint64_t now_us,
                         struct catalog_steps *ret_steps)
 {
     LOCAL_SECRET(plain);
-    size_t size = ZSTD_getFrameContentSize(compressed.data, compressed.size); /* errors are huge */
-    if (size > STEPS_BYTES_MAX || ZSTD_decompress(buf_reserve(&plain, size), size, compressed.data,
-                                                  compressed.size) != size) {
+    if (decompress(compressed, &plain) != 0) {
         return ERR_BAD_FORMAT;
     }
-    buf_advance(&plain, size);
     struct span message = buf_span(&plain);
-    int error = try_at(self, message, now_us, ret_steps);
+    int error = try_at(self, message, now_us, NULL, ret_steps);
     if (error == 0 && !catalog_steps_are_refused(ret_steps)) {
         catalog_steps_release(ret_steps);
         error = run(self, message, now_us, ret_steps);

@@ -92,7 +92,13 @@ static struct catalog_stream *deleted_with(const struct catalog *self,
 {
     struct catalog_stream *best = NULL;
     uint64_t best_us = 0;
-    HASH64_EACH (struct catalog_stream, other, self->streams_by_group) {
+    char room[NAME_SIZE_MAX];
+    struct span name = spec_timers_of(&stream->spec).size != 0
+                           ? spec_timers_of(&stream->spec)
+                           : timer_table_name(span_of(stream->name), room);
+    const struct list *named = index_deleted(self->index, catalog_stream_namespace(stream), name);
+    LIST_EACH (const struct deleted_stream, entry, named, namesakes) {
+        struct catalog_stream *other = entry->stream;
         if (other->deleted_us == 0 || !(may_be_pair(stream, other) || may_be_pair(other, stream))) {
             continue;
         }
@@ -147,10 +153,9 @@ bool catalog_timers_may_create(const struct catalog *self, const struct ensure_r
 static bool has_deleted_namesake(const struct catalog *self, struct span namespace_,
                                  struct span name)
 {
-    if (catalog_deleted_count(self) == 0) {
-        return false;
-    }
-    HASH64_EACH (const struct catalog_stream, other, self->streams_by_group) {
+    const struct list *named = index_deleted(self->index, namespace_, name);
+    LIST_EACH (const struct deleted_stream, entry, named, namesakes) {
+        const struct catalog_stream *other = entry->stream;
         if (other->deleted_us != 0 && span_is(name, other->name) &&
             span_equal(catalog_stream_namespace(other), namespace_) &&
             spec_timers_of(&other->spec).size == 0) {

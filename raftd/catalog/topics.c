@@ -137,12 +137,10 @@ struct catalog_growth catalog_topics_growth(const struct catalog *self,
             growth.has_push |= spec_is_push(&model->spec);
         }
     }
-    const Railgun__Quota *quota = users_quota(self->users, request->namespace_);
     growth.is_too_much =
         growth.groups != 0 &&
-        (hash64_count(self->groups_by_id) + growth.groups > CATALOG_GROUPS_MAX ||
-         (quota != NULL && quota->groups != 0 &&
-          catalog_groups_in(self, request->namespace_) + growth.groups > quota->groups));
+        !(catalog_fits_cluster(self, CATALOG_GROUPS, growth.groups, 0) &&
+          catalog_fits_quota(self, request->namespace_, CATALOG_GROUPS, growth.groups));
     return growth;
 }
 

@@ -2,6 +2,7 @@
  * when the command is applied, by the time in it. */
 #include "raftd/leader/reaper.h"
 
+#include "common/base/minmax.h"
 #include "common/run/turns.h"
 #include "common/store/steady.h"
 #include "raftd/base/raftd.h"
@@ -20,6 +21,28 @@ struct reaper {
     struct wheel_timer timer;
 };
 
+bool reaper_may_end_streams(struct raftd *raftd)
+{
+    return raftd_leads(raftd) && !catalog_is_on_hold(raftd_catalog(raftd)) &&
+           !catch_up_is_due(claim_catch_up(raftd_claim(raftd)));
+}
+
+size_t reaper_end_now(struct raftd *raftd, uint64_t *log_groups, size_t count)
+{
+    size_t done = 0;
+    while (done < count) {
+        Railgun__CatalogReap reap = {MESSAGE(catalog_reap), .log_groups = log_groups + done,
+                                     .n_log_groups = min_u64(count - done, REAPER_BATCH_MAX)};
+        /* At this time, every grace period is over. */
+        if (raftd_propose_own(raftd, RAFTD_COMMAND(.reap = &reap, WITH(steady_us, UINT64_MAX))) !=
+            0) {
+            break;
+        }
+        done += reap.n_log_groups;
+    }
+    return done;
+}
+
 static void reaper_on_timer(struct wheel_timer *timer, void *ud)
 {
     TURN_JOB("removing deleted streams");
@@ -35,9 +58,8 @@ static void reaper_on_timer(struct wheel_timer *timer, void *ud)
     uint64_t wait_ms = next_us == UINT64_MAX ? UINT64_MAX
                        : next_us <= now_us   ? 0
                                              : (next_us - now_us) / 1000 + 1;
-    if (count > 0 && (!raftd_leads(self->raftd) || catalog_is_on_hold(raftd_catalog(self->raftd)) ||
-                      catch_up_is_due(claim_catch_up(raftd_claim(self->raftd))))) {
-        wait_ms = REAPER_WAIT_MAX_MS; /* the leader ends grace periods, if it knows all changes */
+    if (count > 0 && !reaper_may_end_streams(self->raftd)) {
+        wait_ms = REAPER_WAIT_MAX_MS;
     } else if (count > 0) {
         Railgun__CatalogReap reap = {MESSAGE(catalog_reap), .n_log_groups = count,
                                      .log_groups = log_groups};
