@@ -8,7 +8,7 @@
 enum { SAME_SOURCE_US = 10000000 }; /* an election at this site hides which source it is */
 enum { KEPT_ID_BYTES = 8 };         /* a repair changes only the rest of a stream's ID */
 
-/* A queue that may end has no grace period, so the source keeps no trace of it. */
+/* The source keeps no trace of a queue that was empty, has no grace period, or has made room. */
 static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
 {
     const struct mirror *mirror = self->mirror;
@@ -20,8 +20,11 @@ static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
         return result;
     }
     if (stream_spec_view(ours.spec).delete_grace_ms != 0 && self->info.source_id.size != 0) {
-        return mirror->type->find_deleted(mirror->source, self->name, self->info.source_id,
-                                          ret_has_ended, &why);
+        result = mirror->type->find_deleted(mirror->source, self->name, self->info.source_id,
+                                            ret_has_ended, &why);
+    }
+    if (result != 0 || *ret_has_ended) {
+        return result;
     }
     *ret_has_ended = mirror->same_source_us > self->gone_us;
     return *ret_has_ended || client_now_us() > self->gone_us + SAME_SOURCE_US ? 0 : ERR_AGAIN;

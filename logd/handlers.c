@@ -7,6 +7,7 @@
 #include "logd/base/events.h"
 #include "logd/catalog/client.h"
 #include "logd/catalog/confirm.h"
+#include "logd/catalog/grace.h"
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/fitness.h"
 #include "logd/consumers/remote.h"
@@ -39,6 +40,17 @@ static void handle_stream_info(const struct request *request)
     lag_check(request->logd->lag, stream, ask->check);
     info_answer_stream(stream, request->message,
                        release_pinned_bytes(request->logd->release, stream));
+}
+
+static void handle_counts(const struct request *request)
+{
+    const struct log_counts_view *counts = request->fields;
+    VIEW_EACH (log_count, question, counts->items) {
+        if (question.gives_way) {
+            grace_end_for_quota(catalog_client_grace(request->logd->catalog), question.log_group);
+        }
+    }
+    info_answer_counts(request);
 }
 
 static void handle_revision(const struct request *request)
@@ -76,7 +88,7 @@ static const struct handler HANDLERS[] = {
     [TYPE(LOG_STREAM_INFO)] = {AS_REQUEST | TO_LEADER | CONFIRMED | WHILE_RESTORING | LENIENT,
                                handle_stream_info, &log_stream_info_view_type},
     [TYPE(LOG_VERIFY)] = {AS_REQUEST, verify_answer, &verify_view_type},
-    [TYPE(LOG_COUNTS)] = {AS_REQUEST | LENIENT, info_answer_counts, &log_counts_view_type},
+    [TYPE(LOG_COUNTS)] = {AS_REQUEST | LENIENT, handle_counts, &log_counts_view_type},
     [TYPE(LOG_REPAIR)] = {AS_REQUEST, reports_answer, .message = &railgun__repair__descriptor},
     [TYPE(LOG_WATCH)] = {AS_REQUEST, events_handle_watch, .message = &railgun__watch__descriptor},
     [TYPE(LOG_UNWATCH)] = {AS_EVENT, events_handle_unwatch},

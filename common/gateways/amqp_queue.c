@@ -330,6 +330,13 @@ bool amqp_note_read(struct span text, struct buf *room, struct amqp_note *ret_no
 
 /* --- specifications --- */
 
+/* An auto-delete queue ends by what its clients do. An expiry may be due to an outage. */
+static bool has_grace_period(const struct amqp_declared *self)
+{
+    return !is_transient(self) &&
+           (!self->is_auto_delete || limit_of(self, "x-expires") != NO_LIMIT);
+}
+
 void amqp_queue_put_stream(struct buf *spec, const struct amqp_declared *self)
 {
     LOCAL_BUF(gateway);
@@ -344,7 +351,7 @@ void amqp_queue_put_stream(struct buf *spec, const struct amqp_declared *self)
                WITH(max_records, setting_of(records, SPEC_STREAM_MAX_RECORDS_LIMIT)),
                /* no record fits into one byte */
                WITH(max_bytes, records == 0 ? 1 : setting_of(bytes, SPEC_STREAM_MAX_BYTES_LIMIT)),
-               .has_delete_grace_ms = is_transient(self) || amqp_queue_may_end(self));
+               .has_delete_grace_ms = !has_grace_period(self));
 }
 
 /* Only the members' credit limits what they hold, and losing one is no failure. */

@@ -53,26 +53,45 @@ static bool find_line(const char *path, const char *prefix, char ret_line[GROUP_
     return is_found;
 }
 
-/* The lowest quota of this process's cgroup and those above it, in cores, rounded up. */
-static uint64_t quota_cores(void)
+/* The lowest limit that `read_limit` finds in this file of the process's cgroup and of those above
+ * it; UINT64_MAX: none. */
+static uint64_t lowest_limit(const char *file, uint64_t (*read_limit)(const char *line))
 {
     char own[GROUP_BYTES];
-    uint64_t cores = UINT64_MAX;
+    uint64_t lowest = UINT64_MAX;
     if (!find_line("/proc/self/cgroup", "0::", own)) {
-        return cores;
+        return lowest;
     }
     char *group = own + strlen("0::");
     for (char *end = group + strlen(group); end != NULL; end = strrchr(group, '/')) {
         char path[PATH_MAX];
         char line[GROUP_BYTES];
         *end = 0;
-        (void) snprintf(path, sizeof(path), "/sys/fs/cgroup%s/cpu.max", group);
-        char *rest = NULL;
-        uint64_t quota = find_line(path, "", line) ? strtoull(line, &rest, 10) : 0; /* "max": 0 */
-        uint64_t period = quota != 0 ? strtoull(rest, NULL, 10) : 0;
-        cores = period != 0 ? min_u64(cores, (quota - 1) / period + 1) : cores;
+        (void) snprintf(path, sizeof(path), "/sys/fs/cgroup%s/%s", group, file);
+        uint64_t limit = find_line(path, "", line) ? read_limit(line) : 0; /* "max": 0 */
+        lowest = limit != 0 ? min_u64(lowest, limit) : lowest;
     }
-    return cores;
+    return lowest;
+}
+
+/* Rounded up. */
+static uint64_t read_cores(const char *line)
+{
+    char *rest = NULL;
+    uint64_t quota = strtoull(line, &rest, 10);
+    uint64_t period = quota != 0 ? strtoull(rest, NULL, 10) : 0;
+    return period != 0 ? (quota - 1) / period + 1 : 0;
+}
+
+static uint64_t read_bytes(const char *line)
+{
+    return strtoull(line, NULL, 10);
+}
+
+uint64_t workers_memory_limit(void)
+{
+    uint64_t machine = (uint64_t) sysconf(_SC_PHYS_PAGES) * (uint64_t) sysconf(_SC_PAGESIZE);
+    return min_u64(machine, lowest_limit("memory.max", read_bytes));
 }
 
 unsigned workers_cores(void)
@@ -80,7 +99,8 @@ unsigned workers_cores(void)
     cpu_set_t set;
     long cores = sched_getaffinity(0, sizeof(set), &set) == 0 ? CPU_COUNT(&set)
                                                               : sysconf(_SC_NPROCESSORS_ONLN);
-    return cores > 1 ? (unsigned) min_u64((uint64_t) cores, quota_cores()) : 1;
+    return cores > 1 ? (unsigned) min_u64((uint64_t) cores, lowest_limit("cpu.max", read_cores))
+                     : 1;
 }
 
 unsigned workers_count(uint64_t configured)

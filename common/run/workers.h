@@ -19,6 +19,8 @@ enum { WORKERS_MAX = 16 };
 
 /* The cores that this process may use, by its affinity and the quota of its cgroup. At least 1. */
 unsigned workers_cores(void);
+/* The bytes of memory that this process may use: by its cgroup, or else all of the machine. */
+uint64_t workers_memory_limit(void);
 /* What a value of the key `workers` means. 0: the cores, at most 4. */
 unsigned workers_count(uint64_t configured);
 

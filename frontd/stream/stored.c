@@ -5,6 +5,7 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/base/search.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
 
@@ -21,6 +22,7 @@ enum {
     UNKNOWN_MS = 1000, /* between looks while a namespace is not counted */
     WAIT_MS = 3000,    /* how long publishes wait for the size of a stream */
     TIMEOUT_MS = 5000,
+    GIVE_WAY_MS = 5000, /* a deleted stream that has not ended by then counts like a living one */
     DELETION_BYTES_MIN = 64 << 10,
 };
 
@@ -30,6 +32,8 @@ struct total {
     uint64_t streams;
     uint64_t groups;
     uint64_t bytes;
+    uint64_t spare_bytes;    /* of these: in deleted streams that give way */
+    bool needs_room;         /* a publish has found `bytes` at the quota since the last look */
     uint64_t unknown;        /* streams whose leader has never answered */
     bool is_counted;         /* `unknown` has been 0. Streams that came later began empty */
     uint64_t first_known_ms; /* when the first leader answered; 0: none has */
@@ -47,15 +51,18 @@ struct size {
     uint64_t wanted_ms;     /* when a publish first waited for this size; 0: never */
     uint64_t look;          /* the last look that found it in the catalogue */
     uint64_t deleting_from; /* `bytes` at the first deletion since the quota was reached; 0: none */
+    uint64_t asked_ms;      /* since when the deleted stream is asked to end; 0: it is not */
+    bool is_spare;          /* it is a part of spare_bytes */
 };
 
 struct stored {
     struct frontd *frontd;
-    struct hash *totals;  /* by namespace */
-    struct hash64 *sizes; /* by log group */
-    struct hash64 *asked; /* the logds that have not answered yet, by node */
-    uint64_t serial;      /* users_quota_serial at the last look */
-    uint64_t look;        /* the number of looks */
+    struct hash *totals;     /* by namespace */
+    struct hash64 *sizes;    /* by log group */
+    struct hash64 *asked;    /* the logds that have not answered yet, by node */
+    uint64_t serial;         /* users_quota_serial at the last look */
+    uint64_t streams_serial; /* catalog_streams_serial at the last look */
+    uint64_t look;           /* the number of looks */
     uint64_t looked_ms;
     size_t walked;    /* streams in the last look */
     uint64_t due_ms;  /* of the timer, if it runs */
@@ -119,10 +126,18 @@ static void total_free(void *total)
     mem_free(total);
 }
 
+static void size_set(struct size *size, uint64_t bytes, bool is_spare)
+{
+    size->total->bytes += bytes - size->bytes;
+    size->total->spare_bytes += (is_spare ? bytes : 0) - (size->is_spare ? size->bytes : 0);
+    size->bytes = bytes;
+    size->is_spare = is_spare;
+}
+
 static void size_remove(struct stored *self, struct size *size)
 {
     struct total *total = size->total;
-    total->bytes -= size->bytes;
+    size_set(size, 0, false);
     total->unknown -= size->told_ms == 0;
     if (--total->streams == 0) {
         total_free(hash_remove(self->totals, span_of(total->namespace_)));
@@ -141,8 +156,7 @@ static void size_learn(const struct stored *self, struct size *size, struct span
     bool is_leader = item.next_offset != 0;
     bool is_silent = size->told_ms == 0 || now_ms(self) > size->told_ms + LOOK_MS + TIMEOUT_MS;
     if (is_leader || (is_silent && bytes > size->bytes)) {
-        total->bytes += bytes - size->bytes;
-        size->bytes = bytes;
+        size_set(size, bytes, size->is_spare);
     }
     if (is_leader) {
         total->unknown -= size->told_ms == 0;
@@ -203,6 +217,10 @@ static void look_at(struct stored *self, const struct catalog_stream *stream, st
     reach_stream(to_logd_reach(self->frontd->logd), stream);
     struct size *size = size_of(self, stream);
     size->look = self->look;
+    size->asked_ms = stream->deleted_us != 0 ? size->asked_ms : 0;
+    size_set(size, size->bytes,
+             stream->deleted_us != 0 && !catalog_mode(self->frontd->catalog)->is_on_hold &&
+                 (size->asked_ms == 0 || now_ms(self) < size->asked_ms + GIVE_WAY_MS));
     size->deleting_from = stored_is_full(self, stream->namespace_) ? size->deleting_from : 0;
     size->total->groups += stream->group_count;
     bool has_timers = timer_tables_target(stream).size != 0;
@@ -216,12 +234,91 @@ static void look_at(struct stored *self, const struct catalog_stream *stream, st
                             .at_quota = has_timers && size->total->holds_schedules));
 }
 
+/* --- deleted streams give way --- */
+
+/* A table of timers comes before its stream, which was deleted at the same time. */
+static int by_deletion(const void *a, const void *b)
+{
+    const struct catalog_stream *one = *(const struct catalog_stream *const *) a;
+    const struct catalog_stream *other = *(const struct catalog_stream *const *) b;
+    int order = span_compare(one->namespace_, other->namespace_);
+    order = order != 0
+                ? order
+                : (one->deleted_us > other->deleted_us) - (one->deleted_us < other->deleted_us);
+    return order != 0
+               ? order
+               : (timer_tables_target(other).size != 0) - (timer_tables_target(one).size != 0);
+}
+
+/* Ask the oldest of a namespace's deleted streams to end, until the rest is below the quota. None
+ * ends if that cannot be reached. Returns whether a stream was asked. */
+static bool ask_to_end(struct stored *self, const struct catalog_stream *const *sorted,
+                       size_t count, struct buf *question)
+{
+    struct span namespace_ = sorted[0]->namespace_;
+    uint64_t limit = users_quota(users_of(self), namespace_)->bytes;
+    uint64_t bytes = size_of(self, sorted[0])->total->bytes;
+    bool helps = limit != 0 && !stored_is_full(self, namespace_);
+    bool has_asked = false;
+    struct size *table = NULL; /* the previous stream, if it is a table of timers */
+    for (size_t i = 0; i < count; i++) {
+        struct size *size = size_of(self, sorted[i]);
+        if (timer_tables_target(sorted[i]).size != 0) {
+            table = size;
+            continue;
+        }
+        uint64_t gain = size->bytes + (table != NULL ? table->bytes : 0);
+        bool is_overdue = size->asked_ms != 0 && !size->is_spare;
+        if (gain != 0 && (is_overdue || (helps && bytes >= limit))) {
+            bytes -= is_overdue ? 0 : gain;
+            size->asked_ms = size->asked_ms != 0 ? size->asked_ms : now_ms(self);
+            (table != NULL ? table : size)->asked_ms = size->asked_ms;
+            VIEW_WRITE(question, log_counts,
+                       WITH_MESSAGE(items, log_count, WITH(log_group, size->log_group),
+                                    .any_replica = true, .gives_way = true));
+            has_asked = true;
+        }
+        table = NULL;
+    }
+    return has_asked;
+}
+
+/* Returns whether a stream was asked to end. */
+static bool make_room(struct stored *self, struct buf *question)
+{
+    const struct catalog_stream **found = NULL;
+    size_t count = 0;
+    size_t capacity = 0;
+    bool has_asked = false;
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_deleted, self->frontd->catalog) {
+        const struct size *size = hash64_get(self->sizes, stream->log_group);
+        if (size != NULL && size->total->needs_room) {
+            MEM_GROW(found, count, capacity, 16);
+            found[count++] = stream;
+        }
+    }
+    sort_items(found, count, sizeof(*found), by_deletion);
+    for (size_t first = 0, end = 0; first < count; first = end) {
+        while (end < count && span_equal(found[end]->namespace_, found[first]->namespace_)) {
+            end++;
+        }
+        bool asks = ask_to_end(self, found + first, end - first, question);
+        size_of(self, found[first])->total->needs_room = asks;
+        has_asked |= asks;
+    }
+    mem_free(found);
+    return has_asked;
+}
+
+/* --- looking --- */
+
 static void look(struct stored *self)
 {
     const struct catalog *catalog = self->frontd->catalog;
     LOCAL_BUF(question);
     bool is_counted = true;
     self->serial = users_quota_serial(users_of(self));
+    self->streams_serial = catalog_streams_serial(catalog);
     self->looked_ms = now_ms(self);
     self->look++;
     self->walked = catalog_stream_count(catalog);
@@ -245,11 +342,12 @@ static void look(struct stored *self)
             is_counted = is_counted && size->total->is_counted;
         }
     }
+    bool is_ending = make_room(self, &question);
     if (question.size != 0) {
         ask_all(self, buf_span(&question));
     }
     if (users_quota_count(users_of(self)) != 0) {
-        look_within(self, is_counted ? LOOK_MS : UNKNOWN_MS);
+        look_within(self, is_counted && !is_ending ? LOOK_MS : UNKNOWN_MS);
     }
 }
 
@@ -300,7 +398,8 @@ bool stored_is_full(const struct stored *self, struct span namespace_)
 {
     const Railgun__Quota *quota = users_quota(users_of(self), namespace_);
     const struct total *total = hash_get(self->totals, namespace_);
-    return quota != NULL && quota->bytes != 0 && total != NULL && total->bytes >= quota->bytes;
+    return quota != NULL && quota->bytes != 0 && total != NULL &&
+           total->bytes - total->spare_bytes >= quota->bytes;
 }
 
 /* Deletions may take space until their values are gone. If they triple the stream, they are for
@@ -326,9 +425,15 @@ int stored_admit(struct session *session, const struct frame_view *view,
     struct total *total = hash_get(self->totals, stream->namespace_);
     int result = 0;
     if (total != NULL && total->bytes >= quota->bytes) {
-        if (!moves_allow_frame(session, view) ||
-            !moves_fit_quota(&total->overdraft, total->bytes, quota->bytes, now_ms(self))) {
+        uint64_t bytes = total->bytes - total->spare_bytes;
+        total->needs_room = true;
+        if (bytes >= quota->bytes &&
+            !(moves_allow_frame(session, view) &&
+              moves_fit_quota(&total->overdraft, bytes, quota->bytes, now_ms(self)))) {
             result = deletions_only(batch, stream->spec) ? admit_deletion(self, stream) : ERR_QUOTA;
+        }
+        if (result != 0 && self->streams_serial != catalog_streams_serial(self->frontd->catalog)) {
+            return wait_for_look(self); /* a stream may have been deleted */
         }
         look_within(self, UNKNOWN_MS + self->walked / STREAMS_PER_MS); /* space may be free soon */
     } else if (total == NULL || !total->is_counted) {

@@ -1,6 +1,9 @@
 /* stored: how much data there is in each namespace that has a quota. Asks all logds for the size of
  * each stream every ten seconds, and when a quota has changed, so a fast client can store somewhat
- * more than its quota allows. A stream that nobody answers for keeps its last size. */
+ * more than its quota allows. A stream that nobody answers for keeps its last size.
+ *
+ * Deleted streams refuse nothing. If a publish needs their bytes, their logds are asked to end them,
+ * oldest first. Only one that does not end counts like a living stream. */
 #ifndef FRONTD_STREAM_STORED_H
 #define FRONTD_STREAM_STORED_H
 
@@ -18,7 +21,7 @@ struct stored *stored_new(struct frontd *frontd);
 /* The catalogue has changed. */
 void stored_catalog_changed(struct stored *self);
 /* Does the quota of bytes let the frame add records to this stream? Returns 0; ERR_AGAIN while the
- * namespace is counted for the first time; or 1 if the frame was refused and answered. With
+ * namespace is counted; or 1 if the frame was refused and answered. With
  * `may_be_done`, a refusal is TIMEOUT. A `batch` that only deletes keys passes; it may be empty. */
 int stored_admit(struct session *session, const struct frame_view *view,
                  const struct catalog_stream *stream, struct span batch, bool may_be_done);

@@ -15,6 +15,7 @@
 #include "logd/catalog/intake.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
+#include "logd/consumers/queue.h"
 #include "logd/txn/outputs.h"
 #include "logd/stream/group_index.h"
 #include "logd/catalog/deleted.h"
@@ -163,6 +164,11 @@ bool logd_catalog_is_stuck(const struct logd *self)
 {
     return self->catalog != NULL && freshness_is_stuck(self->freshness) &&
            !intake_is_busy(self->catalog->intake);
+}
+
+struct grace *catalog_client_grace(const struct catalog_client *self)
+{
+    return self != NULL ? self->grace : NULL;
 }
 
 bool catalog_client_is_creating(const struct catalog_client *self, uint64_t log_group)
@@ -830,6 +836,7 @@ bool catalog_client_expire_group(struct logd *logd, struct stream *stream, uint6
     VIEW_WRITE(&meta, catalog_delete, WITH(namespace_, name_path_namespace(stream_path(stream))),
                WITH_MESSAGE(delete_, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
                             WITH(name, stream_name(stream)), WITH(group, span_of(name)),
+                            .now = is_queue && queue_is_empty(stream->groups),
                             .stream_id = is_queue ? uuid_span(stream_id(stream)) : span_of("")),
                WITH(group_id, group_id));
     if (is_queue) {

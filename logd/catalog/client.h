@@ -7,6 +7,7 @@
 #include "common/bus/bus.h"
 
 struct catalog_client;
+struct grace;
 struct logd;
 struct stream;
 
@@ -25,6 +26,9 @@ uint64_t catalog_client_revision(const struct catalog_client *self);
 /* A frontd has seen this revision. An older snapshot may lack streams because they are newer than
  * the snapshot: such a snapshot must not delete streams. */
 void catalog_client_note_revision(struct catalog_client *self, uint64_t revision);
+
+/* Accepts NULL, and then returns NULL. */
+struct grace *catalog_client_grace(const struct catalog_client *self);
 
 /* Does the stream wait for the rest of the change that creates it? Accepts NULL. */
 bool catalog_client_is_creating(const struct catalog_client *self, uint64_t log_group);

@@ -115,5 +115,7 @@ bool queue_end_must_wait(struct groups *self, const struct group_control_view *a
 void queue_control(struct groups *self, const struct group_control_view *ask, uint64_t ticket,
                    uint16_t type);
 uint64_t queue_end_turn(struct groups *self);
+/* Would an undelete bring back no message? */
+bool queue_is_empty(const struct groups *self);
 
 #endif

@@ -70,6 +70,19 @@ static int discard(struct groups *self)
     return error;
 }
 
+bool queue_is_empty(const struct groups *self)
+{
+    const struct stream *stream = self->stream;
+    if (self->queue == NULL ||
+        stream_spec_view(entry_config_view(buf_span(&stream->config)).spec).timers ||
+        stream->next_proposed != stream_stable_offset(stream)) {
+        return false;
+    }
+    struct queue_counts_view counts = queue_counts(self);
+    return stream->groups_known > 1 ? removal_kept(stream, 0, UINT64_MAX) == 0
+                                    : counts.ready + counts.held + counts.dying == 0;
+}
+
 uint64_t queue_end_turn(struct groups *self)
 {
     struct queue *queue = self->queue;

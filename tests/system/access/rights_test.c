@@ -224,20 +224,19 @@ TEST_WITHIN(a_node_whose_local_programs_only_read_is_started_by_up, 180)
     node_expect(node, "grep 'request denied.*verb=ensure' $D/other/log/frontd.log", OK);
 }
 
-TEST_WITHIN(the_quota_of_bytes_holds_from_the_start_and_counts_deleted_streams, 180)
+TEST_WITHIN(the_quota_of_bytes_holds_from_the_start_and_deleted_streams_give_way, 180)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     static const char refused[] = "$A -N games pub new x 2>&1 | grep QUOTA";
     node_expect(node,
                 SCRIPT "$A -N games stream ensure old; $A -N games stream ensure new; "
-                       "seq 1000 | $A -N games pub old; $A -N games stream delete old --yes old; "
-                       "$A quota set games --bytes 1k",
+                       "seq 1000 | $A -N games pub old; $A quota set games --bytes 1k",
                 OK);
     node_expect(node, refused, OK);
     node_kill_all(node);
     node_start_all(node);
     node_expect(node, refused, OK);
-    node_expect(node, "$A quota set games --bytes 1M && $A -N games pub new x", OK);
+    node_expect(node, "$A -N games stream delete old --yes old && $A -N games pub new x", OK);
 }
 
 TEST_WITHIN(a_floor_needs_only_consume_and_subjects_need_sub, 180)
