@@ -1,6 +1,8 @@
 /* bdb: one Berkeley DB environment for derived state. Owns the directory (by its lock), the
  * environment, the tables and at most one transaction. The environment is private to the process
- * and has no lock subsystem: it has one thread and one transaction at a time. After the first
+ * and has no lock subsystem: it has one thread and one transaction at a time. But that thread
+ * changes (opening, bdb_lend), so the library demands DB_THREAD for the environment and for every
+ * table, and memory of the caller for what a table returns without a cursor. After the first
  * unexpected error, all calls fail. After damage it leaves a mark in the directory, so that the
  * next start begins with an empty database.
  *
@@ -24,6 +26,7 @@
 #include "common/base/invariant.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/store/bdb_room.h"
@@ -37,6 +40,7 @@ enum {
     BDB_LOG_BUFFER_BYTES = 256 << 10,
     BDB_RECOVER_SECONDS_MAX = 30,
     BDB_FILE_MODE = 0600,
+    BDB_VALUE_USUAL = 256, /* bytes */
     BDB_NAME_MAX = 64,
     BDB_PROBLEM_MAX = 256,
     BDB_BAD_TRIES = 1000,
@@ -172,7 +176,7 @@ static int bdb_env_open(struct bdb *self)
     /* No DB_USE_ENVIRON: variables such as DB_HOME are ignored. */
     return env->open(env, self->dir,
                      DB_CREATE | DB_PRIVATE | DB_RECOVER | DB_INIT_TXN | DB_INIT_LOG |
-                         DB_INIT_MPOOL,
+                         DB_INIT_MPOOL | DB_THREAD,
                      BDB_FILE_MODE);
 }
 
@@ -185,10 +189,29 @@ static DBT bdb_dbt(struct span bytes)
     return dbt;
 }
 
+/* Get a value into `out`, in place of its content. Returns the library's error code, or
+ * DB_BUFFER_SMALL if there is no memory. */
+static int bdb_read(DB *db, DB_TXN *txn, struct span key, struct buf *out)
+{
+    DBT wanted = bdb_dbt(key);
+    DBT found = {.flags = DB_DBT_USERMEM};
+    int error = DB_BUFFER_SMALL; /* then the library has told the size */
+    buf_reset(out);
+    while (error == DB_BUFFER_SMALL &&
+           (found.data = buf_try_reserve(out, max_u64(found.size, BDB_VALUE_USUAL))) != NULL) {
+        found.ulen = (u_int32_t) min_u64(out->capacity, UINT32_MAX);
+        error = db->get(db, txn, &wanted, &found, 0);
+    }
+    if (error == 0) {
+        buf_advance(out, found.size);
+    }
+    return error;
+}
+
 /* Open a table; with `txn`, create it. Returns the library's error code. */
 static int bdb_table_make(struct bdb *self, const char *name, DB_TXN *txn)
 {
-    u_int32_t flags = txn != NULL ? DB_CREATE : DB_AUTO_COMMIT;
+    u_int32_t flags = DB_THREAD | (txn != NULL ? DB_CREATE : DB_AUTO_COMMIT);
     const char *file = STR_FORMAT(BDB_NAME_MAX + 4, "%s.db", name);
     DB *db = NULL;
     int error = db_create(&db, self->env, 0);
@@ -294,14 +317,13 @@ static int bdb_table_check_size(const struct bdb *self, const struct bdb_table *
 /* Read the seal; 0: the table has none. */
 static int bdb_table_read_seal(const struct bdb_table *table, uint64_t *ret_seal)
 {
-    DBT key = bdb_dbt(span_make(BDB_SEAL_KEY, sizeof(BDB_SEAL_KEY)));
-    DBT value = bdb_dbt(span_make(NULL, 0));
-    int error = table->db->get(table->db, NULL, &key, &value, 0);
+    LOCAL_BUF(value);
+    int error = bdb_read(table->db, NULL, span_make(BDB_SEAL_KEY, sizeof(BDB_SEAL_KEY)), &value);
     *ret_seal = 0;
     if (error == 0 && value.size == sizeof(*ret_seal)) {
         memcpy(ret_seal, value.data, sizeof(*ret_seal));
     }
-    return error == DB_NOTFOUND ? 0 : error;
+    return error == DB_NOTFOUND ? 0 : error == DB_BUFFER_SMALL ? ENOMEM : error;
 }
 
 /* Open and check all tables: damage must be found now, while it can still be repaired. */
@@ -694,19 +716,8 @@ int bdb_get(struct bdb_table *table, struct bdb_txn *txn, struct span key, struc
     if (table->bdb->poisoned) {
         return ERR_POISONED;
     }
-    DBT wanted = bdb_dbt(key);
-    DBT found = bdb_dbt(span_make(NULL, 0)); /* memory of the library, valid until the next call */
-    int error = bdb_check(
-        table->bdb, table->db->get(table->db, txn != NULL ? txn->txn : NULL, &wanted, &found, 0));
-    if (error != 0) {
-        return error;
-    }
-    buf_reset(out);
-    if (buf_try_reserve(out, found.size) == NULL) {
-        return ERR_NO_MEMORY;
-    }
-    buf_append(out, span_make(found.data, found.size));
-    return 0;
+    int error = bdb_read(table->db, txn != NULL ? txn->txn : NULL, key, out);
+    return error == DB_BUFFER_SMALL ? ERR_NO_MEMORY : bdb_check(table->bdb, error);
 }
 
 int bdb_put(struct bdb_table *table, struct bdb_txn *txn, struct span key, struct span value)
@@ -747,6 +758,7 @@ int bdb_walk(struct bdb_table *table, struct span prefix, bdb_visit_fn *visit, v
     if (error != 0) {
         return error;
     }
+    /* A cursor has memory of its own. It ends here: in this thread, and within its transaction. */
     DBT key = bdb_dbt(prefix);
     DBT value = bdb_dbt(span_make(NULL, 0));
     u_int32_t move = prefix.size > 0 ? DB_SET_RANGE : DB_FIRST;

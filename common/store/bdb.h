@@ -2,8 +2,8 @@
  * transaction also stores the applied index, and the log is replayed from there. After any error
  * except NOTFOUND, KEYEXIST and DEADLOCK, end the process.
  *
- * Uses DB_PRIVATE, DB_CHKSUM and transactions, always opens with DB_RECOVER under the owner's lock,
- * and ignores DB_CONFIG and environment variables. */
+ * Uses DB_PRIVATE, DB_THREAD, DB_CHKSUM and transactions, always opens with DB_RECOVER under the
+ * owner's lock, and ignores DB_CONFIG and environment variables. */
 #ifndef COMMON_STORE_BDB_H
 #define COMMON_STORE_BDB_H
 
@@ -50,7 +50,8 @@ bool bdb_is_lent(const struct bdb *self);
 void bdb_take_back(struct bdb *self);
 
 /* Replace the content of `out` by the value. `txn` may be NULL; uncommitted changes of an open
- * transaction are visible in any case. Returns 0, or ERR_NOT_FOUND if the key is absent. */
+ * transaction are visible in any case. Returns 0, or ERR_NOT_FOUND if the key is absent. After
+ * an error, `out` may be empty. */
 int bdb_get(struct bdb_table *table, struct bdb_txn *txn, struct span key, struct buf *out);
 int bdb_put(struct bdb_table *table, struct bdb_txn *txn, struct span key, struct span value);
 /* Returns 0 even if the key is absent. */
