@@ -13,14 +13,16 @@ static const char *const FILES[] = {
     NULL,
 };
 
-const char *authorities_instead_of(const char *built_in)
+const char *authorities_of_system(void)
 {
-    if (built_in == NULL || access(built_in, F_OK) == 0) {
-        return NULL;
-    }
     const char *const *file = FILES;
     while (*file != NULL && access(*file, R_OK) != 0) {
         file++;
     }
     return *file;
+}
+
+const char *authorities_instead_of(const char *built_in)
+{
+    return built_in == NULL || access(built_in, F_OK) == 0 ? NULL : authorities_of_system();
 }

@@ -12,6 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/base/authorities.h"
 #include "common/base/str.h"
 #include "common/bus/dir.h"
 #include "common/daemon/disk.h"
@@ -101,7 +102,11 @@ static void allow_system(const struct allowed *self)
     }
     allow(self, "/dev/urandom", MAY_READ_FILE);
     allow(self, "/dev/null", MAY_READ_FILE | LANDLOCK_ACCESS_FS_WRITE_FILE);
-    allow_file(self, "/etc/resolv.conf"); /* often a link into /run */
+    /* These may be links that lead elsewhere, such as into /run or /var/lib. */
+    allow_file(self, "/etc/resolv.conf");
+    allow_file(self, "/etc/hosts");
+    allow_file(self, or_empty(authorities_of_system()));
+    allow_file(self, or_empty(getenv("OPENSSL_CONF")));
 }
 
 static void allow_needs(const struct allowed *self, const struct isolation_needs *needs)

@@ -195,6 +195,14 @@ const char *zone_data_version(void)
     return has_data ? data.version : "";
 }
 
+const char *zone_data_folder(void)
+{
+    pthread_mutex_lock(&data.lock);
+    bool has_data = folder_find();
+    pthread_mutex_unlock(&data.lock);
+    return has_data ? data.folder : "";
+}
+
 static int interval_of(const struct zone *self, int64_t time_s)
 {
     return self != NULL ? g_time_zone_find_interval(self->rules, G_TIME_TYPE_UNIVERSAL, time_s) : 0;

@@ -16,6 +16,8 @@ int zone_find(struct span name, struct buf *why, const struct zone **ret_zone);
 bool zone_is_same(struct span one, struct span other);
 /* The version of tzdata when it was first needed, such as "2025b"; "" if it is unknown. */
 const char *zone_data_version(void);
+/* The folder from which zones are read; "" if there is none. */
+const char *zone_data_folder(void);
 
 int64_t zone_offset_s(const struct zone *self, int64_t time_s);
 /* Go from one time to another, forwards or backwards. If the zone's rules change on the way, tell

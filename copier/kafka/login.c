@@ -9,6 +9,7 @@
 #include "common/gateways/kafka_login.h"
 #include "common/gateways/properties.h"
 #include "common/run/conf_text.h"
+#include "common/tls/system_trust.h"
 #include "copier/kafka/private.h"
 
 /* adminctl puts a store into the secret, unless it is too large. */
@@ -34,6 +35,33 @@ static bool check_path(const char *name, const char *value, struct buf *why)
     bool is_pem = strstr(value, "-----") != NULL; /* perhaps a key, given by mistake */
     buf_printf(why, "cannot read %s (%s): %s", name, is_pem ? "it must be a path" : value, cause);
     return false;
+}
+
+static bool is_set(const rd_kafka_conf_t *conf, const char *name)
+{
+    size_t size = 0;
+    return rd_kafka_conf_get(conf, name, NULL, &size) == RD_KAFKA_CONF_OK && size > 1;
+}
+
+/* The archive's librdkafka has an OpenSSL of its own, which ignores SSL_CERT_FILE. */
+static void trust_system(rd_kafka_conf_t *conf)
+{
+    enum { AUTHORITIES_BYTES_MAX = 16 << 20 };
+    const char *files[2];
+    LOCAL_BUF(all);
+    tls_system_files(files);
+    if (files[0] == NULL || is_set(conf, "ssl.ca.location") || is_set(conf, "ssl.ca.pem")) {
+        return;
+    }
+    for (size_t i = 0; i < 2; i++) {
+        LOCAL_BUF(pem);
+        if (files[i] != NULL && store_load(files[i], AUTHORITIES_BYTES_MAX, &pem) == 0) {
+            buf_printf(&all, "%s\n", buf_text(&pem));
+        }
+    }
+    if (strstr(buf_text(&all), "-----BEGIN CERTIFICATE-----") != NULL) {
+        (void) rd_kafka_conf_set(conf, "ssl.ca.pem", buf_text(&all), NULL, 0); /* takes any text */
+    }
 }
 
 rd_kafka_conf_t *login_conf(const char *secret, struct buf *why)
@@ -62,6 +90,7 @@ rd_kafka_conf_t *login_conf(const char *secret, struct buf *why)
             return NULL;
         }
     }
+    trust_system(conf);
     return conf;
 }
 

@@ -1,5 +1,6 @@
 /* nats: the copier for JetStream: its readers, and the states of streams. */
 #include "client/base/to_wire.h"
+#include "common/tls/system_trust.h"
 #include "copier/nats/private.h"
 
 enum {
@@ -131,5 +132,6 @@ int main(int argc, char **argv)
                                             .read = reader_read,
                                             .find_client = events_find_client,
                                             .peek = fetch_one};
+    tls_share_system_trust(); /* with libnats */
     return copier_main(argc, argv, &type);
 }
