@@ -1,6 +1,6 @@
 #!/bin/bash
 # archive: unpacks the archive, and runs its tutorial over TLS, with an object store.
-# Usage: archive.sh S3_ENDPOINT
+# Usage: archive.sh S3_ENDPOINT [SITE]. The second is for system_files.sh.
 set -euo pipefail
 trap 'echo "FAILED in line $LINENO: $BASH_COMMAND"; tail -n 20 ~/said ~/run/log/*.log' ERR
 [ -z "$(command -v cc python3 openssl)" ]
@@ -23,6 +23,10 @@ RAILGUN_SERVER=$(< owner.token) RAILGUN_FRONTD_LISTEN_LOCAL=none bash -e tutoria
 grep -o ' # .*' tutorial.sh | grep -o '"[^"]*"' | tr -d '"' > expected
 while read -r words; do grep -qF "$words" said; done < expected
 { adminctl up --detach && adminctl store ship --wait && adminctl store check && adminctl down; } > said 2>&1
+
+# The system has no time zones, or TZDIR names the archive's: frontd must be allowed to read them.
+[ -z "${2:-}" ] || TZDIR=$([ ! -d /usr/share/zoneinfo/Europe ] || echo "$top/share/zoneinfo") \
+    bash /src/system_files.sh "$2" /src/site.pem
 
 # refuses WORDS COMMAND...: it fails with one line.
 refuses() { ! "${@:2}" > said 2>&1 && grep -q "$1" said && [ "$(wc -l < said)" = 1 ]; }

@@ -13,14 +13,17 @@ python3 -m pip download --quiet --disable-pip-version-check --dest "$work/src/ot
     pytest==8.4.2 kafka-python==2.2.15 uv==0.9.5
 chmod -R a+rX "$work/src"
 
-# The store runs outside the system, which has no Python. Its authority is where RHEL keeps them.
+# The store and the site run outside the system, which has no Python. Their authorities are where
+# RHEL keeps them.
 try_archive() {
     export AWS_CA_BUNDLE=$1/etc/pki/tls/certs/ca-bundle.crt
     mkdir -p "${AWS_CA_BUNDLE%/*}"
     read -r port < <(python3 -B tests/unit/tierd/store/s3_server.py)
     curl -sf --noproxy '*' -X PUT "http://127.0.0.1:$port/fail/tls/0"
-    chmod a+r "$AWS_CA_BUNDLE"
-    system_run "$1" newcomer "bash archive.sh https://127.0.0.1:$port"
+    read -r site < <(python3 -B tests/dist/https_site.py "$1/src/site.pem")
+    openssl x509 -in "$1/src/site.pem" >> "$AWS_CA_BUNDLE"
+    chmod a+r "$AWS_CA_BUNDLE" "$1/src/site.pem"
+    system_run "$1" newcomer "bash archive.sh https://127.0.0.1:$port $site"
 }
 export -f try_archive system_run
 apart() { unshare --net --pid --fork --kill-child bash -ec 'ip link set lo up; "$@"' bash "$@"; }
