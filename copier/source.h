@@ -54,6 +54,8 @@ const char *source_list_excluded(const struct source_list *list);
 uint64_t source_list_asked_us(const struct source_list *list);
 /* A long `list` calls this after each step, on any thread. Otherwise pushd ends the copier. */
 void source_list_beat(const struct source_list *list);
+/* Only Railgun: append the fields of a List that tell the source about the copies of its timers. */
+void source_list_put_timers(const struct source_list *list, struct buf *out);
 /* For remarks that belong to no single stream. It is empty before each `list`. */
 struct buf *source_list_remarks(struct source_list *list);
 

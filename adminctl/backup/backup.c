@@ -20,6 +20,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/archive.h"
+#include "adminctl/backup/awaits.h"
 #include "adminctl/backup/groups.h"
 #include "adminctl/backup/manifest.h"
 #include "adminctl/backup/one_stream.h"
@@ -450,6 +451,7 @@ static int write_stream(struct writing *self)
     result = transactions_await_outputs(self->ctl, &self->backup);
     result = result == 0 ? write_waiting_runs(self) : result;
     result = result == 0 ? routing_save(self->ctl, &self->backup) : result;
+    result = result == 0 ? awaits_save(self->ctl, &self->backup) : result;
     return result == 0 ? write_description(self) : result;
 }
 

@@ -387,7 +387,7 @@ static int stream_repair(struct ctl *ctl)
 
 /* --- before the hold ends --- */
 
-int stream_repair_check_hold(struct ctl *ctl)
+int stream_repair_check_hold(struct ctl *ctl, bool *ret_is_due)
 {
     struct repairing self = {.census = {.ctl = ctl}, .only_checks = true};
     int result = census_ask_mode(&self.census);
@@ -397,7 +397,9 @@ int stream_repair_check_hold(struct ctl *ctl)
     }
     for (size_t i = 0; result == 0 && i < self.count; i++) {
         const struct repair *repair = &self.repairs[i];
-        if (repair_is_needed(repair->stream, &self.census)) {
+        if (ret_is_due != NULL) {
+            *ret_is_due |= repair_is_needed(repair->stream, &self.census);
+        } else if (repair_is_needed(repair->stream, &self.census)) {
             result =
                 ctl_refuse(ERR_DIFFERS,
                            "cannot resume the cluster: stream '%s' in namespace '%s' needs a "

@@ -17,6 +17,7 @@
 #include "adminctl/store/key_file.h"
 #include "adminctl/store/reader.h"
 #include "adminctl/store/store.h"
+#include "adminctl/store/store_hold.h"
 
 enum { LOOK_MS = 50, FENCE_MS = 120000, OWNER_BYTES = 80, OWNER_MARK_BYTES = 53 };
 
@@ -170,6 +171,18 @@ static int fence(struct taking *self)
                                                  "`adminctl store status`, and repeat the command");
 }
 
+/* A take-over may come before the repair, to give it the store's address or key. */
+static int end_hold(struct ctl *ctl)
+{
+    bool awaits_repair = false;
+    int result = stream_repair_check_hold(ctl, &awaits_repair);
+    if (awaits_repair) {
+        ctl_note("the cluster stays on hold: run `adminctl stream repair --all`, and then "
+                 "`adminctl cluster resume`");
+    }
+    return result == 0 && !awaits_repair ? store_hold_end(ctl) : result;
+}
+
 static int take(struct taking *self)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, keyed);
@@ -181,6 +194,7 @@ static int take(struct taking *self)
     result = result == 0
                  ? send_step(self, RAILGUN__CLUSTER__TAKE_OVER_STEP__TAKE_OVER_FINISH, &answer)
                  : result;
+    result = result == 0 ? end_hold(self->ctl) : result;
     result = result == 0 ? store_show(self->ctl, answer, NULL) : result;
     return result == 0 && self->is_incomplete ? CTL_FAILED : result;
 }

@@ -37,6 +37,7 @@
 #include "adminctl/store/saved_timers.h"
 #include "adminctl/store/saved_users.h"
 #include "adminctl/store/store.h"
+#include "adminctl/store/store_hold.h"
 
 enum { WAIT_MS = 10000, LOOK_MS = 100 };
 
@@ -391,11 +392,10 @@ static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
         max_age_ms != 0 ? ask_describe(ctl, backup->name, NULL, "restore a stream", &answer) : 0;
     if (answer != NULL && answer->stream->records != 0 &&
         answer->stream->first_ts_us / 1000 + max_age_ms <= now_ms) {
-        ctl_note(
-            "stream '%s': the records before %s are older than its max_age, and expire at once. "
-            "To keep them, delete the stream before `store take-over`, and repeat the command "
-            "with --no-max-age",
-            stream->path, TIME_TEXT((now_ms - max_age_ms) * 1000));
+        ctl_note("stream '%s': the records before %s are older than its max_age, and will expire. "
+                 "To keep them, delete the stream before `store take-over`, and repeat the command "
+                 "with --no-max-age",
+                 stream->path, TIME_TEXT((now_ms - max_age_ms) * 1000));
     }
     return result == 0 ? rebuild_open(ctl, backup->name, backup) : result;
 }
@@ -703,7 +703,8 @@ static int run(struct restore_all *self, const char *url)
     }
     bool has_predecessor = !self->wish.is_own || !uuid_is_nil(&self->predecessor);
     message_catch_stop();
-    result = has_predecessor ? note_progress(self) : 0;
+    result = self->wish.is_own ? 0 : store_hold_begin(self->ctl);
+    result = result == 0 && has_predecessor ? note_progress(self) : result;
     result = result == 0 ? add_exchanges(self) : result;
     result = result == 0 ? each_namespace(self, add_streams) : result;
     result = result == 0 ? add_access(self) : result;

@@ -155,7 +155,10 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
     LOCAL_BUF(counted);
     VIEW_WRITE(&counted, mirror_spec, .streams = span_of(source_list_matchers(list)),
                .exclude = span_of(source_list_excluded(list)));
-    int result = listing_update(&self->listing, self->lister, buf_span(&counted));
+    LOCAL_BUF(timers);
+    source_list_put_timers(list, &timers);
+    int result =
+        listing_update(&self->listing, self->lister, buf_span(&counted), buf_span(&timers));
     if (result == 0) {
         source_list_preview(list, buf_span(&self->listing.items));
     }

@@ -184,13 +184,13 @@ static bool route(struct amqp_sender *self, const struct amqp_sending *sending, 
 {
     struct amqp_fresh *fresh = self->routing->fresh;
     if (self->waiting.size != 0 ||
-        (!may_use_cache && !amqp_fresh_has(fresh, sending->mark, &self->waiter))) {
+        (!may_use_cache && !amqp_fresh_may_route(fresh, sending->mark, &self->waiter))) {
         return false;
     }
     *ret_route = amqp_routes_find(self->routing->routes, self->client->session->namespace_,
                                   sending->exchange, &sending->message);
     return !may_use_cache || ret_route->is_complete ||
-           amqp_fresh_has(fresh, sending->mark, &self->waiter);
+           amqp_fresh_may_route(fresh, sending->mark, &self->waiter);
 }
 
 bool amqp_sender_route(struct amqp_sender *self, const struct amqp_sending *sending,

@@ -740,6 +740,14 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     }
 }
 
+/* stream_may_expire has changed for all streams. */
+static void wake_streams(struct logd *logd)
+{
+    STREAM_EACH (logd, stream) {
+        logd_mark_dirty(logd, stream);
+    }
+}
+
 static void catalog_apply(void *ud, struct span changes, size_t made)
 {
     struct catalog_client *self = ud;
@@ -756,6 +764,9 @@ static void catalog_apply(void *ud, struct span changes, size_t made)
     if (was_on_hold && !logd->mode.is_on_hold) { /* read all streams again: see place_leave */
         self->has_skipped = true;
         loop_timer_start(logd->loop, &self->retry, 0);
+    }
+    if (was_on_hold != logd->mode.is_on_hold) {
+        wake_streams(logd);
     }
     nodes_learn(logd->bus, changes);
     neighbours_learn(logd->neighbours, changes);
@@ -787,6 +798,10 @@ static void catalog_apply(void *ud, struct span changes, size_t made)
         self->progress->revision = max_u64(self->progress->revision, head.revision);
         if (head.revision > database_revision(logd->database)) {
             database_set_revision(logd->database, head.revision);
+        }
+        if (!self->progress->has_read) {
+            self->progress->read_ms = loop_now_ms(logd->loop);
+            wake_streams(logd);
         }
         self->progress->has_read = true;
         deleted_look(self->deleted);

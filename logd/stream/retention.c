@@ -284,7 +284,7 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     if (stream_is_gone(stream) || !stream_is_open(stream) || stream_why_read_only(stream) != NULL) {
         return UINT64_MAX;
     }
-    if (!logd_catalog_is_leased(stream->logd)) {
+    if (!stream_may_apply_limits(stream)) {
         stream->logd->retention->waits_for_catalog = true;
         allowed.force = false; /* only finished records go */
         if (!limits->acked) {

@@ -21,7 +21,8 @@ static const uint64_t INHERITED = SPEC_BIT(SPEC_STREAM_RECORD_MAX_BYTES) |
 /* Those that an Ensure of the table may change. */
 static const uint64_t OWN = SPEC_BIT(SPEC_STREAM_REPLICAS) | SPEC_BIT(SPEC_STREAM_COPY_OF) |
                             SPEC_BIT(SPEC_STREAM_FROZEN) | SPEC_BIT(SPEC_STREAM_RESTORING) |
-                            SPEC_BIT(SPEC_STREAM_EPOCHS_ABOVE) | SPEC_BIT(SPEC_STREAM_RESTORED_END);
+                            SPEC_BIT(SPEC_STREAM_EPOCHS_ABOVE) |
+                            SPEC_BIT(SPEC_STREAM_RESTORED_END) | SPEC_BIT(SPEC_STREAM_AWAITS);
 
 /* Does a mirror or a restore fill this stream? */
 static bool is_filled(const struct spec *spec)

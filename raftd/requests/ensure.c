@@ -302,6 +302,10 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
         request->wanted.numbers[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF) {
         error = need(self, CLUSTER_LEVEL_SEVEN, "a stream that refuses message IDs", problem);
     }
+    if (error == 0 && request->kind == SPEC_STREAM &&
+        request->wanted.numbers[SPEC_STREAM_AWAITS] != 0) {
+        error = need(self, CLUSTER_LEVEL_SEVEN, "a stream that is on hold", problem);
+    }
     uint32_t replicas = 0;
     if (error == 0 && may_create(self, request, decision, &replicas)) {
         error = handle_ensure_place(self, replicas, need, ret_founding, problem);

@@ -8,7 +8,9 @@
 #include "common/base/str.h"
 #include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/hold.h"
 #include "common/wire/tier.view.h"
+#include "raftd/base/holds.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/store/object_store.h"
 #include "raftd/base/raftd.h"
@@ -54,6 +56,7 @@ struct claim {
     struct wheel_timer timer;
     uint64_t look_ms;
     struct ownership ownership;
+    bool has_verdict;  /* since the start, it was known whose store it is, or an operator said so */
     bool is_warned;    /* the daemon's status says why nothing is stored */
     bool is_busy;      /* tierd has not answered yet */
     bool is_new;       /* look as soon as tierd uses the new address */
@@ -77,7 +80,7 @@ static struct ownership_marks marks_of(const struct claim *self)
 
 static bool is_on_hold(const struct claim *self)
 {
-    return catalog_is_on_hold(raftd_catalog(self->raftd));
+    return cluster_hold_is_at_least(catalog_mode(raftd_catalog(self->raftd)), HOLD_RECOVERY);
 }
 
 static bool must_keep_off(const struct claim *self)
@@ -94,6 +97,8 @@ bool claim_may_change(const struct claim *self)
 
 static void allow(struct claim *self)
 {
+    /* When the operator has ended a hold, no second one may follow it. */
+    self->has_verdict |= catalog_is_on_hold(raftd_catalog(self->raftd));
     const char *why = !object_store_is_set(self->store)          ? ""
                       : is_on_hold(self)                         ? ON_HOLD
                       : object_store_doubts_key(self->store)     ? WRONG_KEY
@@ -192,6 +197,18 @@ static bool may_replace_damaged(const struct claim *self)
            (self->ownership.written[0] != '\0' || is_original);
 }
 
+/* A cluster that finds its store in other hands at its start is an old copy, a drill or a lost site
+ * that has returned. A cluster that loses its store while it runs is still in use. */
+static void hold_if_displaced(struct claim *self, const char *found)
+{
+    const char *own = UUID_TEXT(catalog_cluster(raftd_catalog(self->raftd)));
+    if (!self->has_verdict && self->ownership.state == OWNER_OTHER) {
+        bool is_copy = span_begins_with(span_of(found), span_of(own));
+        self->has_verdict = holds_begin(self->raftd, is_copy ? HOLD_OLD_COPY : HOLD_REPLACED);
+    }
+    self->has_verdict |= self->ownership.state == OWNER_THIS;
+}
+
 static void on_found(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct claim *self = ud;
@@ -212,6 +229,7 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
     struct ownership_marks marks = marks_of(self);
     bool is_confirmed = ownership_is_confirmed(&self->ownership, found);
     enum ownership_step step = ownership_look(&self->ownership, &marks, found);
+    hold_if_displaced(self, found);
     if (is_confirmed) {
         self->until_ms = self->asked_ms + OWNER_TERM * self->look_ms;
         store_copy_look(self->copy, self->asked_ms);
@@ -339,6 +357,7 @@ static void follow(struct claim *self, struct span message)
         store_owner_view(message).may_change
             ? loop_now_ms(self->loop) + OWNER_TERM * ownership_interval_ms(&self->ownership, text)
             : 0;
+    self->has_verdict = true; /* the leader has decided */
     if (self->told_ms != 0) {
         look_too(self);
     } else {
@@ -414,6 +433,7 @@ void claim_begin(struct claim *self, bool takes)
     self->ownership.has_seen = false;
     self->ownership.changes = 0;
     self->ownership.takes = takes;
+    self->has_verdict = true;
     self->until_ms = 0;
     self->is_new = true;
     store_copy_forget(self->copy);

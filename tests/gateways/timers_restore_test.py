@@ -39,6 +39,7 @@ def restored(lost: Site, *options: str, code: int = 0) -> Iterator[tuple[Site, s
             )
             assert done.returncode == code, done
             said += done.stdout
+        site.do("cluster resume")
         yield site, " ".join((said + done.stderr).split())
 
 
@@ -244,6 +245,7 @@ def test_lost_timers_follow_their_stream_to_another_name(_: Node) -> None:
         wait_for(lambda: "--accept-loss" in site.error("stream repair --all"))
         site.do("stream ensure jobs --timers")
         renamed = site.ask("stream repair --all --accept-loss")[0]["stream"]
+        site.do("cluster resume")
         fire(site, "new", renamed)
         assert names(site, renamed) == ["moved", "weekly"]
         assert not payloads(site) and not names(site)
