@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/gateways/amqp_vhost.h"
+#include "common/wire/fields.h"
 #include "common/wire/mirror_problem.h"
 
 struct entry *entry_get(struct source_list *self, struct span name, struct span timers_of)
@@ -44,6 +45,23 @@ bool entry_is_promoted(const struct source_list *self, const struct list_item_vi
     return item->copy_of.size == 0 &&
            span_equal(copy_info_view(item->copy).mirror, self->mirror.name) &&
            (item->frozen == 0 || !self->mirror.type->can_freeze);
+}
+
+void source_list_put_timers(const struct source_list *self, struct buf *out)
+{
+    bool copies_timers = false;
+    HASH_EACH (const struct entry, entry, self->entries) {
+        const struct list_item_view *item = &entry->item;
+        if (item->timers_of.size == 0) {
+            continue;
+        }
+        copies_timers |= span_equal(item->copy_of, self->mirror.name);
+        if (entry_is_promoted(self, item) && !entry->is_replaced &&
+            copy_info_view(item->copy).frozen == 0) {
+            pb_append_bytes(out, LIST__PROMOTED, item->name);
+        }
+    }
+    VIEW_WRITE(out, list, .copies_timers = copies_timers);
 }
 
 static int compare_names(const void *a, const void *b)

@@ -27,6 +27,7 @@
 #include "common/run/side_files.h"
 #include "common/run/time_slice.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/hold.h"
 
 #include "frontd/catalog/catalog.h"
 #include "frontd/catalog/peers.h"
@@ -155,6 +156,7 @@ static void frontd_catalog_changed(struct frontd *self)
     }
     if (!self->is_ready) {
         self->is_ready = true;
+        self->ready_ms = loop_now_ms(self->loop);
         log_info("the catalogue is known", "revision=%" PRIu64 " streams=%zu groups=%zu",
                  catalog_revision(self->catalog), catalog_stream_count(self->catalog),
                  catalog_group_count(self->catalog));
@@ -165,7 +167,7 @@ static void frontd_catalog_changed(struct frontd *self)
     const char *level_problem = self->ports != NULL ? gateway_check_level(self) : "";
     daemon_warn(self->context, auth_is_unconfirmed(self) ? AUTH_UNCONFIRMED : level_problem);
     away_set(self->away, AWAY_ON_HOLD,
-             catalog_mode(self->catalog)->is_on_hold
+             cluster_hold_is_at_least(catalog_mode(self->catalog), HOLD_RESTORE)
                  ? "the cluster is on hold after a recovery, until `adminctl cluster resume`"
                  : NULL);
     auth_catalog_changed(self->auth);

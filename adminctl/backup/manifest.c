@@ -30,6 +30,7 @@ void backup_release(struct backup *self)
     buf_release(&self->mirror);
     buf_release(&self->timer_mark);
     buf_release(&self->exchanges);
+    buf_release(&self->feeds);
     mem_free(self->name);
     SCAN_FREE(&self->spec);
     *self = (struct backup){0};
@@ -77,6 +78,7 @@ static void put_stream_spec(struct output *out, Railgun__StreamSpec spec)
         dedup.mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
         spec.dedup = &dedup;
     }
+    spec.awaits = NULL; /* a restore decides that anew */
     put_spec(out, &spec.base);
 }
 
@@ -144,6 +146,9 @@ void backup_write(const struct backup *self, struct buf *json)
     put_stream_spec(out, *self->spec);
     if (self->spec->epochs_above != 0) { /* it is not shown with the other settings */
         output_number(out, "epochs_above", self->spec->epochs_above);
+    }
+    if (self->has_feeds) {
+        output_text(out, "feeds", buf_span(&self->feeds));
     }
     if (self->exchanges.size != 0) {
         put_exchanges(out, buf_span(&self->exchanges));
@@ -361,6 +366,11 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "mirror")) {
             char *text = take_value(parser);
             buf_set(&self.mirror, span_of(text));
+            mem_free(text);
+        } else if (is(field, "feeds")) {
+            char *text = take_value(parser);
+            buf_set(&self.feeds, span_of(text));
+            self.has_feeds = true;
             mem_free(text);
         } else if (is(field, "refuses_ids")) {
             refuses_ids = take_number(parser) != 0;

@@ -61,6 +61,8 @@ struct backup {
     struct buf timer_mark; /* a TimerMark; empty: none */
     uint64_t timers;       /* the records that set one; only in a file */
     struct buf exchanges;  /* a ListOk, see routing.h; only in a file */
+    struct buf feeds;      /* names of streams, one on each line; see awaits.h */
+    bool has_feeds;
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;

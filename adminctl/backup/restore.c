@@ -10,11 +10,10 @@
 #include "common/base/hint.h"
 #include "common/base/label.h"
 #include "common/base/mem.h"
-#include "common/gateways/amqp_names.h"
-#include "common/gateways/amqp_queue.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/timer_table.h"
 
+#include "adminctl/backup/awaits.h"
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/backup/restoring.h"
 #include "adminctl/base/partitions.h"
@@ -362,35 +361,18 @@ static int show(const struct restore *self)
     return report_end(&out);
 }
 
-/* The relay would drop the messages for queues that are restored after it. */
-static void pause_relay(struct restoring *part, const char *namespace_)
-{
-    struct backup *backup = &part->backup;
-    bool is_empty = backup->first_offset + backup->removed == backup->next_offset &&
-                    (part->timers == NULL || part->timers->backup.timers == 0);
-    if (is_empty || !amqp_is_relay(span_of(part->stream), span_or_empty(backup->spec->gateway))) {
-        return;
-    }
-    for (size_t i = 0; i < backup->group_count; i++) {
-        backup->groups[i].paused |= strcmp(backup->groups[i].name, AMQP_RELAY_GROUP) == 0;
-    }
-    ctl_note("warning: dead letters and delayed messages will wait. When all queues are restored, "
-             "run: %s",
-             HINT("adminctl group resume %s %s %-s", AMQP_RELAY_STREAM, AMQP_RELAY_GROUP,
-                  HINT_NAMESPACE(namespace_)));
-}
-
 static int restore_run(struct restore *self)
 {
     struct ctl *ctl = self->from.ctl;
     const struct restoring *first = &self->parts[0];
     bool is_whole = true;
     choose_names(self);
-    pause_relay(&self->parts[0], ctl->namespace_);
     int result = rebuild_check(ctl, first->stream);
     result = result == 0 && self->count > 1 ? check_names(self) : result;
     result = result == 0 ? choose_max_age(self) : result;
+    result = result == 0 ? awaits_prepare(&self->parts[0]) : result;
     result = result == 0 ? build(self) : result;
+    result = result == 0 ? awaits_finish(first) : result;
     result = result == 0 ? show(self) : result;
     result =
         result == 0 ? rebuild_check_topic(ctl, first->stream, &first->backup, &is_whole) : result;
@@ -428,7 +410,8 @@ const struct command backup_restore_commands[] = {
              "has the same offsets, times, IDs, configuration, timers, groups and positions. The "
              "file is checked first. A Kafka topic gets all partitions that the file has.\n"
              "Nobody else can use the stream until it is complete. If the command "
-             "is interrupted, repeat it: it continues.",
+             "is interrupted, repeat it: it continues.\nA queue stays on hold until the queues "
+             "that get its dead letters are restored, too.",
      OPTIONS(stream_restore_specs),
      .run = stream_restore},
     {0},

@@ -15,9 +15,11 @@
 #include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/backup/awaits.h"
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
+#include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "adminctl/repair/census.h"
 #include "adminctl/repair/command.h"
@@ -232,6 +234,24 @@ static void aftermath_tell_nodes(struct ctl *ctl)
     }
 }
 
+static size_t released; /* streams whose own hold `cluster resume` has ended */
+
+static int release_streams(struct ctl *ctl)
+{
+    struct namespaces all = {0};
+    int result = namespaces_list(ctl, "list the namespaces", &all);
+    for (size_t i = 0; result == 0 && i < all.count; i++) {
+        struct ctl inside;
+        if (all.items[i].streams != 0) {
+            result = namespaces_enter(ctl, all.items[i].name, &inside);
+            result = result == 0 ? awaits_end_all(&inside, &released) : result;
+            namespaces_leave(ctl, &inside);
+        }
+    }
+    namespaces_release(&all);
+    return result;
+}
+
 static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *what, const char *done)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
@@ -257,7 +277,7 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
                           answer->unconfirmed[0]);
     }
     struct output *out = report_object(ctl);
-    output_text(out, "result", span_of(answer->unchanged ? "unchanged" : done));
+    output_text(out, "result", span_of(answer->unchanged && released == 0 ? "unchanged" : done));
     output_number(out, "level", answer->level);
     result = report_end(&out);
     if (op == RAILGUN__CLUSTER__OP__RESUME && !answer->unchanged) {
@@ -288,7 +308,8 @@ static const struct option_spec cluster_resume_specs[] = {
 static int cluster_resume(struct ctl *ctl)
 {
     int result = access_connect_root(ctl, NULL);
-    result = result != 0 || given_forced ? result : stream_repair_check_hold(ctl);
+    result = result != 0 || given_forced ? result : stream_repair_check_hold(ctl, NULL);
+    result = result != 0 ? result : release_streams(ctl);
     return result != 0
                ? result
                : change_mode(ctl, RAILGUN__CLUSTER__OP__RESUME, "resume the cluster", "resumed");
@@ -486,11 +507,13 @@ const struct command recover_commands[] = {
      .run = cluster_recover},
     {.usage = "adminctl cluster resume [--force]",
      .summary = "end the hold after a recovery",
-     .help = "End the hold that `adminctl cluster recover` has begun: accept all clients, move "
-             "replicas, remove deleted streams and change the object store again.\nFirst run "
-             "`adminctl stream repair --all`, and check users, tokens, fences and deleted "
-             "streams.\nExit code 4: a stream needs a repair. With --force, it may lose old "
-             "replicas that a repair could have used.",
+     .help =
+         "End the hold after `cluster recover`, `node restored`, `restore` or `stream restore`. "
+         "All clients are accepted again, overdue messages expire, and timers, pushes and "
+         "mirrors run.\nFirst run "
+         "`adminctl stream repair --all`, and check users, tokens, fences and deleted "
+         "streams.\nExit code 4: a stream needs a repair. With --force, it may lose old "
+         "replicas that a repair could have used.",
      OPTIONS(cluster_resume_specs),
      .run = cluster_resume},
     {0},

@@ -90,8 +90,8 @@ static int declare(struct ctl *ctl, struct folders *self)
         output_end(out);
     }
     ctl_note("start the node. If all nodes were restored, then run: adminctl cluster recover (not "
-             "on a lone node), adminctl stream repair --all, and adminctl cluster resume. "
-             "Pushes stay paused until adminctl push resume");
+             "on a lone node), adminctl stream repair --all, and adminctl cluster resume. Until "
+             "then, the cluster is on hold. Pushes stay paused until adminctl push resume");
     return report_end(&out);
 }
 
@@ -127,11 +127,13 @@ static int restored_node(struct ctl *ctl)
 const struct command restored_commands[] = {
     {.usage = "adminctl node restored DIR",
      .summary = "say that a stopped node's data come from a backup",
-     .help = "Say that the data of a stopped node were put back from a snapshot or backup. They "
-             "then count as an old copy: the node's replicas take no part, so that no offset is "
-             "used again unnoticed. They are replaced where the other nodes have a majority; the "
-             "rest waits for `cluster recover` and `stream repair`.\nDIR is the node's folder, or "
-             "the data directory of logd or raftd.",
+     .help =
+         "Say that the data of a stopped node were put back from a snapshot or backup. They "
+         "then count as an old copy: the node's replicas take no part, so that no offset is "
+         "used again unnoticed. They are replaced where the other nodes have a majority; the "
+         "rest waits for `cluster recover` and `stream repair`. A lone node starts on hold, until "
+         "`cluster resume`.\nDIR is the node's folder, or "
+         "the data directory of logd or raftd.",
      .run = restored_node},
     {0},
 };

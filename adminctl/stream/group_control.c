@@ -4,7 +4,9 @@
 
 #include "common/base/hint.h"
 #include "common/base/str.h"
+#include "common/gateways/amqp_names.h"
 
+#include "adminctl/backup/awaits.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
 #include "adminctl/base/foreign.h"
@@ -32,7 +34,11 @@ static int pause_or_resume(struct ctl *ctl)
     LOCAL_MESSAGE(Railgun__GroupControlOk, answer);
     Railgun__GroupControl request =
         control_of(ctl, is_pause ? OP(PAUSE) : OP(RESUME), RAILGUN__SCOPE__SCOPE_STREAM);
+    size_t released = 0;
     int result = ASK(ctl, &request, ctl->what, &answer);
+    if (result == 0 && !is_pause && strcmp(ctl->arguments[0], AMQP_RELAY_STREAM) == 0) {
+        result = awaits_end_all(ctl, &released);
+    }
     if (result != 0) {
         return result;
     }
@@ -40,7 +46,7 @@ static int pause_or_resume(struct ctl *ctl)
     output_text(out, "group", span_of(ctl->arguments[1]));
     output_text_as(out, "state", span_of(is_pause ? "paused" : "running"),
                    !is_pause && ctl_is_for_person(ctl) ? "resumed" : "");
-    output_flag(out, "changed", has_changed || answer->changed);
+    output_flag(out, "changed", has_changed || answer->changed || released != 0);
     return report_end(&out);
 }
 
@@ -235,7 +241,8 @@ const struct command group_control_commands[] = {
     {.usage = "adminctl group resume STREAM GROUP",
      .summary = "deliver again",
      .help = "Continue delivery after `group pause`, or after too many dead letters have paused "
-             "the group.",
+             "the group.\nFor the stream _amqp.relay, this also ends the hold of the namespace's "
+             "queues after `stream restore`.",
      PARTITIONS(.may_lack = true),
      .connect = ctl_connect,
      .what = "resume group '$2' of stream '$1'",

@@ -41,11 +41,15 @@ static void keep(struct listing *self, struct list_ok_view all)
     mem_free(rows);
 }
 
-int listing_update(struct listing *self, struct rg_client *client, struct span counted)
+int listing_update(struct listing *self, struct rg_client *client, struct span counted,
+                   struct span more)
 {
     LOCAL_BUF(news);
-    struct list_view request = {
-        .kind = RAILGUN__KIND__KIND_STREAM, .counts = true, WITH(known, self->sum)};
+    struct list_view request = {.kind = RAILGUN__KIND__KIND_STREAM,
+                                .counts = true,
+                                WITH(known, self->sum),
+                                .copies_timers = list_view(more).copies_timers,
+                                .promoted = list_view(more).promoted};
     request.counted = span_equal(counted, buf_span(&self->counted)) ? request.counted : counted;
     buf_reset(&self->counted);
     int result = site_list_all(client, request, &news);

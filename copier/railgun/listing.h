@@ -12,7 +12,9 @@ struct listing {
     struct buf counted; /* the MirrorSpec that the source is known to have */
 };
 
-/* Only the streams that `counted`, a MirrorSpec, chooses are sure to have counts. */
-int listing_update(struct listing *self, struct rg_client *client, struct span counted);
+/* Only the streams that `counted`, a MirrorSpec, chooses are sure to have counts. `more` is a List
+ * from source_list_put_timers. */
+int listing_update(struct listing *self, struct rg_client *client, struct span counted,
+                   struct span more);
 
 #endif

@@ -1,5 +1,5 @@
 /* relays: see the header. Owns a post for each relay's stream in the catalogue. Must never run a
- * relay in a mirror's copy, nor while the cluster is on hold. */
+ * relay in a mirror's copy, nor while it is on hold. */
 #include "frontd/amqp_relay/relays.h"
 
 #include "common/gateways/amqp_names.h"
@@ -29,7 +29,8 @@ static void post_look(struct relays *self, struct relay_post *post)
     const struct frontd *frontd = self->shared.frontd;
     const struct catalog_stream *stream = catalog_find_log_group(frontd->catalog, post->log_group);
     bool is_wanted = stream != NULL && !frontd->is_draining && !removal_is_known(frontd->removal) &&
-                     !catalog_mode(frontd->catalog)->is_on_hold;
+                     !catalog_mode(frontd->catalog)->is_on_hold &&
+                     stream_spec_view(stream->spec).awaits.size == 0;
     if (post->relay != NULL) {
         relay_look(post->relay, is_wanted);
     } else if (stream == NULL) {

@@ -3,8 +3,11 @@
 #include "frontd/amqp_routing/fresh.h"
 
 #include "common/base/backoff.h"
+#include "common/gateways/amqp_names.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
+#include "common/wire/hold.h"
 
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/catalog.h"
@@ -12,6 +15,7 @@
 
 enum {
     PAUSE_MS = 50,
+    HOLD_LOOK_MS = 200,
     /* At first it is short, because another raftd may come into use. Slow links need more. */
     QUESTION_MS_FIRST = 1000,
     QUESTION_MS_MAX = 8000,
@@ -27,6 +31,8 @@ struct amqp_fresh {
     bool is_pausing;
     struct wheel_timer pause;
     struct list waiters;
+    struct list held; /* waiters whose vhost is on hold */
+    struct wheel_timer hold_look;
     uint64_t *questions;
 };
 
@@ -117,6 +123,41 @@ bool amqp_fresh_has(struct amqp_fresh *self, uint64_t mark, struct amqp_fresh_wa
     return false;
 }
 
+/* --- holds --- */
+
+static bool is_on_hold(const struct catalog *catalog, const struct session *session)
+{
+    const struct catalog_stream *relay = session_stream(session, span_of(AMQP_RELAY_STREAM));
+    return cluster_hold_stops_routing(catalog_mode(catalog)) ||
+           (relay != NULL && stream_spec_view(relay->spec).awaits.size != 0);
+}
+
+static void wake_held(struct wheel_timer *timer, void *ud)
+{
+    struct amqp_fresh *self = ud;
+    (void) timer;
+    LIST_POP_EACH (struct amqp_fresh_waiter, waiter, &self->held, link) {
+        gateway_wake(waiter->client);
+    }
+}
+
+bool amqp_fresh_may_route(struct amqp_fresh *self, uint64_t mark, struct amqp_fresh_waiter *waiter)
+{
+    if (!amqp_fresh_has(self, mark, waiter)) {
+        return false;
+    }
+    if (!is_on_hold(self->frontd->catalog, waiter->client->session)) {
+        return true;
+    }
+    list_move_back(&self->held, &waiter->link);
+    if (!wheel_timer_is_running(&self->hold_look)) {
+        loop_timer_start(self->frontd->loop, &self->hold_look, HOLD_LOOK_MS);
+    }
+    return false;
+}
+
+/* --- life cycle --- */
+
 static void on_end(void *ud)
 {
     struct amqp_fresh *self = ud;
@@ -133,6 +174,8 @@ struct amqp_fresh *amqp_fresh_new(struct frontd *frontd, struct owner *owner)
         metrics_counter(daemon_metrics(frontd->context), "railgun_amqp_route_checks_total",
                         "Questions to the catalogue's leader whether the routes here are current.");
     list_init(&self->waiters);
+    list_init(&self->held);
+    owner_timer(owner, &self->hold_look, wake_held, self);
     owner_timer(owner, &self->pause, pause_end, self);
     owner_on_end(owner, on_end, self);
     return self;

@@ -19,5 +19,7 @@ struct amqp_fresh_waiter {
 /* Has the catalogue all that was changed before the mark? If not, the question is repeated until it
  * has an answer, and then the waiter's client is woken. It should call again. */
 bool amqp_fresh_has(struct amqp_fresh *self, uint64_t mark, struct amqp_fresh_waiter *waiter);
+/* The same, but also false while the client's vhost is on hold: its routes may be incomplete. */
+bool amqp_fresh_may_route(struct amqp_fresh *self, uint64_t mark, struct amqp_fresh_waiter *waiter);
 
 #endif

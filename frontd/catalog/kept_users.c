@@ -72,6 +72,10 @@ static void file_write(const struct frontd *frontd, struct span table)
 
 void kept_users_write(const struct frontd *frontd)
 {
+    if (catalog_mode(frontd->catalog)->is_on_hold) { /* the file does not tell of the hold */
+        kept_users_remove(frontd);
+        return;
+    }
     file_write(frontd, users_bytes(catalog_users(frontd->catalog)));
 }
 

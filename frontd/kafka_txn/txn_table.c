@@ -56,6 +56,7 @@ struct unfinished {
     uint64_t stored_at;
     uint64_t number;
     uint64_t due_ms;
+    uint64_t timeout_ms;
     /* This number has ended in all streams. A busy producer's next transaction drops them from the
      * row, which saves a write. */
     uint64_t ended;
@@ -157,6 +158,7 @@ static void table_note(struct table *self, struct span id, const struct kafka_tx
         uint64_t used_ms = min_u64(real_ms - min_u64(real_ms, row->began_ms), row->timeout_ms);
         entry->due_ms = loop_now_ms(self->frontd->loop) + delay_ms +
                         (is_open ? row->timeout_ms - used_ms : TICK_MS);
+        entry->timeout_ms = row->timeout_ms;
         entry->number = row->number;
         entry->is_open = is_open;
     }
@@ -618,8 +620,11 @@ static void table_tick(struct table *self)
     if (self->has_caught_up && is_on_disk(self)) {
         tidy(self, now_ms);
     }
+    bool is_on_hold = catalog_mode(self->frontd->catalog)->is_on_hold;
     HASH_EACH (struct unfinished, each, self->unfinished) {
-        if (now_ms >= each->due_ms && self->users < JOBS_MAX) {
+        if (is_on_hold && each->is_open) { /* its producer is kept away */
+            each->due_ms = now_ms + each->timeout_ms;
+        } else if (now_ms >= each->due_ms && self->users < JOBS_MAX) {
             each->due_ms = now_ms + self->frontd->settings->request_timeout_ms; /* if it fails */
             job_begin(self, buf_span(&each->id))->due_number = each->number;
         }

@@ -62,6 +62,7 @@ static const uint8_t operations[] = {
     [OP(STORE_READ)] = ONLY_ASKS,
     [OP(UPGRADE)] = AWAITS_EFFECT,
     [OP(RESUME)] = AWAITS_EFFECT,
+    [OP(HOLD)] = AWAITS_EFFECT,
 };
 
 static bool op_is(uint32_t op, unsigned trait)

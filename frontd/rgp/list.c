@@ -20,6 +20,7 @@
 #include "frontd/rgp/list_items.h"
 #include "frontd/rgp/list_join.h"
 #include "frontd/rgp/list_marks.h"
+#include "frontd/rgp/lost_site.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
 #include "frontd/stream/to_logd.h"
@@ -426,6 +427,9 @@ static int list_answer(struct session *self, const struct frame_view *view,
     LOCAL_BUF(joined);
     struct list_items items = {
         list, {self, frontd->catalog, namespace_of(self, list), NULL, NULL}, &body, &counts};
+    if (list->has_known && !lost_site_hear(self, list)) {
+        return session_refuse(self, view, ERR_OVERLOADED, "the promoted timers are going on hold");
+    }
     if (list->kind == RAILGUN__KIND__KIND_STREAM && list->deleted) {
         list_deleted(self, list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_STREAM) {

@@ -58,10 +58,16 @@ static void put_hidden_part(const struct list_items *self, uint32_t partition)
 
 static void put_spec(const struct list_items *self, const struct catalog_stream *stream)
 {
-    if (!self->list->details || stream == NULL) {
+    if (!(self->list->details || self->list->routes) || stream == NULL) {
         return;
     }
     struct stream_spec_view spec = stream_spec_view(stream->spec);
+    if (!self->list->details) {
+        VIEW_WRITE(self->out, list_item,
+                   WITH_MESSAGE(spec, stream_spec, .queue = spec.queue, .transient = spec.transient,
+                                .bindings = spec.bindings, .awaits = spec.awaits));
+        return;
+    }
     VIEW_WRITE(self->out, list_item,
                WITH_MESSAGE(spec, stream_spec, .replicas = spec.replicas,
                             .max_age_ms = spec.max_age_ms, .max_bytes = spec.max_bytes,

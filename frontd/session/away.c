@@ -2,9 +2,12 @@
  * the causes are examined and mended. */
 #include "frontd/session/away.h"
 
+#include "common/access/users.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
+#include "common/wire/hold.h"
 
+#include "frontd/catalog/catalog.h"
 #include "frontd/session/session.h"
 
 enum { LOOK_MS = 50 };
@@ -15,6 +18,12 @@ struct away {
     struct wheel_timer timer;        /* runs while clients that were sent away are connected */
 };
 
+static bool is_refused_by_hold(const struct catalog *catalog, const char *name)
+{
+    const Railgun__User *user = users_find(catalog_users(catalog), span_or_empty(name));
+    return cluster_hold_refuses(catalog_mode(catalog), user != NULL ? user->created_us : 0);
+}
+
 static bool concerns(enum away_cause cause, const struct session *session)
 {
     bool is_remote = !limits_address_is_loopback(&session->address);
@@ -24,7 +33,9 @@ static bool concerns(enum away_cause cause, const struct session *session)
 const char *away_refusal(const struct away *self, const struct session *session)
 {
     for (enum away_cause cause = 0; cause < AWAY_CAUSE_COUNT; cause++) {
-        if (self->reasons[cause] != NULL && concerns(cause, session)) {
+        if (self->reasons[cause] != NULL && concerns(cause, session) &&
+            (cause != AWAY_ON_HOLD ||
+             is_refused_by_hold(self->frontd->catalog, session->who.user))) {
             return self->reasons[cause];
         }
     }

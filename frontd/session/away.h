@@ -13,7 +13,7 @@ struct session;
 enum away_cause {
     AWAY_REMOVED,       /* all clients; the connected ones are sent away */
     AWAY_OLD_CATALOGUE, /* clients with a token or on other machines; they are sent away, too */
-    AWAY_ON_HOLD,       /* the same clients, but connected ones stay */
+    AWAY_ON_HOLD,       /* those of them that the hold refuses; connected ones stay */
     AWAY_CAUSE_COUNT,
 };
 

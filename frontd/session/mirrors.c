@@ -164,7 +164,7 @@ void mirrors_append(const struct catalog *catalog, struct buf *out)
     WALK_EACH (const struct catalog_stream, stream, next_mirror, catalog) {
         struct mirror_spec_view spec = mirror_spec_view(stream_spec_view(stream->spec).mirror);
         spec.secret = catalog_stream_view(stream->message).mirror_secret;
-        if (!stream_spec_view(stream->spec).restoring) {
+        if (!stream_spec_view(stream->spec).restoring && !catalog_mode(catalog)->is_on_hold) {
             VIEW_WRITE(out, push_page,
                        WITH_MESSAGE(mirrors, mirror_entry, .namespace_ = stream->namespace_,
                                     .name = mirror_name(stream->name),

@@ -82,6 +82,9 @@ static const char *obstacle(const struct frontd *frontd, struct span namespace_,
     if (catalog_group_view(group->message).push_secret.size == 0) {
         return "no_secret";
     }
+    if (catalog_mode(frontd->catalog)->is_on_hold || spec.awaits.size != 0) {
+        return "paused";
+    }
     return maker_may_read(frontd, namespace_, group) ? NULL : "denied";
 }
 

@@ -118,6 +118,7 @@ struct catalog_progress {
     bool is_watching;          /* raftd accepted the watch of this session */
     bool in_snapshot;          /* a snapshot is arriving */
     bool has_read;             /* a complete catalogue was read since the start */
+    uint64_t read_ms;          /* loop time at which that first happened */
     bool went_back;            /* the last snapshot was older than what was seen before */
     bool has_held;             /* a stream was not served, because a change was missing */
     struct hash64 *log_groups; /* of all its streams, on any node; belongs to catalog/client.c */
@@ -156,6 +157,7 @@ struct logd {
     struct uuid disk;         /* see place_read_disk */
     struct buf disks;         /* see place_take_disks */
     struct cluster_mode mode; /* from the catalogue */
+    bool has_heard_mirror;    /* since the start; see frontd/rgp/lost_site.h */
     struct journal *journal;
     struct loop_fd *journal_watch;
     struct replica_set *replicas;

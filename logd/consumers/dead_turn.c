@@ -39,6 +39,9 @@ void groups_dead_applied(struct groups *self, struct hosted *hosted)
 uint64_t groups_dead_turn(struct groups *self, uint64_t now_ms)
 {
     uint64_t again = UINT64_MAX;
+    if (stream_settings(self->stream)->awaits) {
+        return again; /* the relay would drop the letters for queues that are not back yet */
+    }
     LIST_EACH (struct hosted, hosted, &self->dying, progress.node) {
         /* the group leaves the list when its entry is applied */
         uint64_t at_ms = deadletter_move(self, hosted, now_ms);

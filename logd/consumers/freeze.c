@@ -115,7 +115,8 @@ static bool has_open_acks(const struct groups *self)
 void groups_freeze_turn(struct groups *self)
 {
     struct stream *stream = self->stream;
-    bool are_closed = stream->spec.frozen != 0 || stream->spec.copy_of.size != 0;
+    bool are_closed =
+        stream->spec.frozen != 0 || stream->spec.copy_of.size != 0 || stream_is_on_hold(stream);
     if (self->were_closed && !are_closed) {
         groups_usable_again(self);
     } else if (are_closed && !self->were_closed) {

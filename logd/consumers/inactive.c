@@ -223,7 +223,7 @@ static bool is_idle(const struct groups *self, uint64_t group_id)
 {
     const struct hosted *hosted = groups_find(self, group_id);
     return (hosted == NULL || group_member_count(hosted->group) == 0) &&
-           !stream_is_gone(self->stream) &&
+           !stream_is_gone(self->stream) && !stream_is_on_hold(self->stream) &&
            groups_why_closed(self, hosted, groups_known_one(self, group_id).spec) == NULL;
 }
 

@@ -1,6 +1,6 @@
 /* inactive: deletes a group that nobody has used for its inactive_ttl. logd asks the catalogue,
  * accepts no members meanwhile, and repeats the request until there is an answer. The group ends
- * when the catalogue reports its deletion.
+ * when the catalogue reports its deletion. No group is idle while its stream is on hold.
  *
  * The leader counts the time. From level 5 on, it also logs since when a group is idle, and takes
  * that back when the group is used. The next leader continues from this mark. Without one it begins

@@ -57,7 +57,7 @@ static bool is_swept(const struct groups *self)
 static uint64_t count_excess(const struct groups *self)
 {
     uint64_t below = limits_of(self)->ready_below;
-    if (below == 0) {
+    if (below == 0 || !stream_may_expire(self->stream)) {
         return 0;
     }
     uint64_t allowed = below - 1 + stream_stable_offset(self->stream) - self->queue->offered_end;
@@ -81,10 +81,11 @@ static uint64_t left_ms(const struct groups *self, struct queue_head head)
 {
     uint64_t ttl_ms = limits_of(self)->max_age_ms;
     ttl_ms = head.ttl_ms != 0 && (ttl_ms == 0 || head.ttl_ms < ttl_ms) ? head.ttl_ms : ttl_ms;
-    if (ttl_ms <= 1) {
-        return ttl_ms == 0 ? UINT64_MAX : 0;
+    if (ttl_ms == 0 || !stream_may_expire(self->stream)) {
+        return UINT64_MAX;
     }
-    return ttl_ms - min_u64(ttl_ms, stream_age_us(self->stream, head.ts_us) / 1000);
+    return ttl_ms == 1 ? 0
+                       : ttl_ms - min_u64(ttl_ms, stream_age_us(self->stream, head.ts_us) / 1000);
 }
 
 bool queue_has_expired(const struct groups *self, const struct page_walk *record)

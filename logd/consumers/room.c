@@ -79,7 +79,8 @@ void groups_carry_commit(struct groups *self, struct hosted *hosted, uint64_t wa
 bool groups_hear_gateway(struct groups *self, const struct log_group_control_view *told)
 {
     struct hosted *hosted = groups_find(self, told->group_id);
-    bool has_members = told->kafka == RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS;
+    bool has_members = told->kafka == RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS ||
+                       stream_is_on_hold(self->stream); /* which keeps them away */
     if (has_members) {
         inactive_use(self, told->group_id);
     }

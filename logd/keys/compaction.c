@@ -316,9 +316,8 @@ void compaction_turn(struct stream *stream)
     uint64_t now_ms = loop_now_ms(logd->loop);
     uint64_t wait_ms = logd->options.retention_ms;
     /* The catalogue may have settings that keep more. */
-    bool may_remove = !logd->mode.is_on_hold && stream_is_open(stream) &&
-                      logd_catalog_is_leased(logd) && stream->wanted.size == 0 &&
-                      !logd_lacks_change(stream);
+    bool may_remove = stream_is_open(stream) && stream_may_apply_limits(stream) &&
+                      stream->wanted.size == 0 && !logd_lacks_change(stream);
     if (self->pass != NULL) {
         bool is_first = logd->passes.next == &self->pass->node;
         wait_ms = is_first ? pass_go_on(self->pass, now_ms, may_remove) : UINT64_MAX;

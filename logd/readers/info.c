@@ -189,6 +189,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
     struct stream *stream = streams_find(logd, question->log_group);
     uint64_t group_id = question->group_id;
     bool is_any = question->any_replica;
+    logd->has_heard_mirror |= question->for_mirror;
     if (stream == NULL || (is_any ? stream_is_deleted(stream) : stream_is_gone(stream))) {
         return;
     }

@@ -334,7 +334,9 @@ uint64_t stream_present_us(const struct stream *self)
 uint64_t stream_too_old(const struct stream *self, uint64_t age_us)
 {
     uint64_t steady_us = stream_steady_us(self);
-    return steady_us > age_us ? timeline_stored(&self->timeline, steady_us - age_us) + 1 : 0;
+    return steady_us > age_us && stream_may_expire(self)
+               ? timeline_stored(&self->timeline, steady_us - age_us) + 1
+               : 0;
 }
 
 uint64_t stream_before_us(const struct stream *self, uint64_t ts_us, uint64_t age_us)

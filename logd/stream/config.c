@@ -233,6 +233,7 @@ int stream_take_config(struct stream *self, struct span packed)
         .has_mirror = spec.has_mirror,
         .queue = spec.queue,
         .transient = spec.transient,
+        .awaits = spec.awaits.size != 0,
         .is_timers = spec.timers_of.size != 0,
         .is_sealed = jet_is_sealed(entry_config_view(buf_span(&self->config)).spec),
     };
@@ -330,6 +331,21 @@ const char *stream_why_read_only(const struct stream *self)
         return STREAM_IS_COPY;
     }
     return self->spec.frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES ? STREAM_IS_FROZEN : NULL;
+}
+
+bool stream_is_on_hold(const struct stream *self)
+{
+    return self->logd->mode.is_on_hold || self->spec.awaits;
+}
+
+bool stream_may_expire(const struct stream *self)
+{
+    return logd_has_read_catalog(self->logd) && !stream_is_on_hold(self);
+}
+
+bool stream_may_apply_limits(const struct stream *self)
+{
+    return logd_catalog_is_leased(self->logd) && !stream_is_on_hold(self);
 }
 
 struct span stream_name(const struct stream *self)

@@ -156,7 +156,7 @@ void expiry_turn(struct stream *stream, struct key_index *index, uint64_t *round
         return;
     }
     if (now_ms >= *round_ms) {
-        if (!logd_catalog_is_leased(logd)) {
+        if (!stream_may_apply_limits(stream)) {
             *round_ms = now_ms + WAIT_MS;
         } else if (stream->wanted.size != 0 || removal_is_in_flight(stream) ||
                    table_prepare_removal(stream, false) != 0) {

@@ -109,7 +109,7 @@ void shed_turn(struct stream *stream, uint64_t excess, bool needs_disk, uint64_t
         return;
     }
     if (now_ms >= *round_ms) {
-        if (!logd_catalog_is_leased(logd)) {
+        if (!stream_may_apply_limits(stream)) {
             *round_ms = now_ms + WAIT_MS;
         } else if (stream->wanted.size != 0 || removal_is_in_flight(stream) ||
                    table_prepare_removal(stream, false) != 0) {

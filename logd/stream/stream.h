@@ -47,11 +47,18 @@ struct stream_settings {
     bool table, refuse_when_full, remove_acked, recompress, restoring, has_mirror, queue, transient;
     bool is_timers; /* it has `timers_of` */
     bool is_sealed; /* by a client of JetStream */
+    bool awaits;    /* it is on hold by itself */
 };
 /* The settings that were applied last. */
 const struct stream_settings *stream_settings(const struct stream *self);
 /* Why neither clients nor logd itself may add or remove records now; NULL: they may. */
 const char *stream_why_read_only(const struct stream *self);
+/* Is it on hold, by itself or with its cluster (common/wire/hold.h)? */
+bool stream_is_on_hold(const struct stream *self);
+/* May messages die of their age? Not on hold, and not while a hold may be unknown. */
+bool stream_may_expire(const struct stream *self);
+/* May its limits remove records? That also needs a catalogue that is known to be current. */
+bool stream_may_apply_limits(const struct stream *self);
 
 /* A page of consecutive committed records. A zeroed struct is empty. */
 enum { STREAM_PAGE_TIMES_MAX = 512 };

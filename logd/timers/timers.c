@@ -11,7 +11,9 @@
 enum {
     PAUSE_MS = 50, /* after a round that has left nothing due, because each holds up publishes */
     QUOTA_MS = 30000,
-    KEPT_PER_GONE = 4, /* with fewer, a queue is swept */
+    MIRROR_WAIT_MS = 15000, /* a mirror that is silent for longer is taken to be down */
+    MIRROR_KEPT_DAYS = 30,  /* after so long without a mirror, none is awaited */
+    KEPT_PER_GONE = 4,      /* with fewer, a queue is swept */
     SWEEP_STEPS_MIN = 4096,
     SWEEP_STEPS_MAX = 32768,
 };
@@ -87,7 +89,19 @@ void timers_note_quota(struct stream *stream, bool is_reached)
 static const char *why_still(const struct stream *stream)
 {
     const char *why = stream_why_read_only(stream);
+    if (why == NULL && stream_is_on_hold(stream)) {
+        return "on hold after a recovery: see `adminctl cluster status`";
+    }
     return why == NULL && stream->spec.frozen != 0 ? STREAM_IS_FROZEN : why;
+}
+
+/* This site may have been lost, and the mirror's copies promoted: see frontd/rgp/lost_site.h. */
+static bool awaits_mirror(struct logd *logd)
+{
+    uint64_t kept_us = MIRROR_KEPT_DAYS * UINT64_C(24) * 3600 * 1000000;
+    return logd->mode.mirrored_us != 0 && !logd->has_heard_mirror &&
+           loop_now_ms(logd->loop) < logd->catalog_progress.read_ms + MIRROR_WAIT_MS &&
+           logd_now(logd).real_us < logd->mode.mirrored_us + kept_us;
 }
 
 /* Why it is not known which timers are due; NULL: it is, and *ret_date is set. */
@@ -104,6 +118,9 @@ static const char *why_unknown(struct stream *stream, struct timers_date *ret_da
     }
     if (!logd_has_read_catalog(stream->logd) || logd_lacks_change(stream)) {
         return "the stream's latest settings are not known";
+    }
+    if (awaits_mirror(stream->logd)) {
+        return "the mirror has not said yet whether its copy was promoted";
     }
     return timers_date(stream, ret_date) ? NULL : TIMERS_LACK_DATE;
 }

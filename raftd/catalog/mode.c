@@ -2,6 +2,7 @@
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
+#include "common/wire/hold.h"
 #include "common/wire/scan.h"
 
 const struct cluster_mode *catalog_mode(const struct catalog *self)
@@ -35,7 +36,7 @@ void catalog_set_back(struct catalog *self)
 
 int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *message)
 {
-    if (message->level > CLUSTER_LEVEL_NEWEST) {
+    if (message->level > CLUSTER_LEVEL_NEWEST || message->hold > HOLD_REPLACED) {
         return ERR_BAD_FORMAT;
     }
     if (message->level > self->mode.level) {
@@ -56,7 +57,12 @@ int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *m
         self->mode.set_back = (struct cluster_set_back){0};
     }
     if (message->resume) {
-        self->mode.is_on_hold = false;
+        cluster_hold_end(&self->mode, message->hold);
+    } else if (message->has_hold) {
+        cluster_hold_begin(&self->mode, message->hold, message->hold_since_us);
+    }
+    if (message->has_mirrored_us) {
+        self->mode.mirrored_us = message->mirrored_us;
     }
     catalog_tell_mode(self);
     return 0;

@@ -6,6 +6,7 @@
 #include "common/base/search.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/hold.h"
 #include "common/wire/pb.h"
 #include "raftd/catalog/private.h"
 
@@ -128,6 +129,9 @@ static void remove_lost(struct cluster_table *table, const struct catalog_loss *
     for (size_t i = 0; i < table->node_count; i++) {
         if (!catalog_loss_has(loss, table->nodes[i].node)) {
             table->nodes[kept] = table->nodes[i];
+            /* A node is drained to copy its disk. Its drain must not come back with the copy. */
+            table->nodes[kept].drained = 0;
+            table->nodes[kept].is_removing = false;
             table->nodes[kept++].incarnation = 0; /* each begins a new log, and then says so */
         }
     }
@@ -146,7 +150,7 @@ void catalog_begin_generation(struct catalog *self, const struct catalog_loss *l
     skip(&mode->group_ids, &self->next_group_id, loss->known.group_id);
     self->applied = max_u64(self->applied, loss->known.revision) + CATALOG_GENERATION_MARGIN;
     mode->level = (uint32_t) max_u64(mode->level, CLUSTER_LEVEL_REPAIR);
-    mode->is_on_hold = true;
+    cluster_hold_begin(mode, HOLD_RECOVERY, 0);
     mode->recoveries++;
     mode->generation = loss->generation;
     mode->began_at = self->applied;

@@ -69,6 +69,51 @@ void half_done_check_promotion(struct decision *self, const struct catalog_strea
     }
 }
 
+void half_done_check_hold(struct decision *self)
+{
+    static const char TAKE_OVER[] =
+        "if this is the real cluster: adminctl store take-over --yes. To "
+        "go on without the store: adminctl cluster resume";
+    static const struct {
+        const char *text;
+        const char *remedy;
+    } causes[] = {
+        [HOLD_RECOVERY] = {"after a recovery: it takes only local clients", NULL},
+        [HOLD_OLD_COPY] = {"because its disks are an old copy: it takes only local clients",
+                           "run adminctl stream repair --all; check users, tokens and fences; "
+                           "then: adminctl cluster resume, or with a store: adminctl store "
+                           "take-over --yes"},
+        [HOLD_RESTORE] = {"after a restore: the restored users cannot log in", TAKE_OVER},
+        [HOLD_REPLACED] = {"because another cluster uses its store", TAKE_OVER},
+    };
+    const struct cluster_mode *mode = catalog_mode(self->input->catalog);
+    if (mode->is_on_hold) {
+        struct reason reason = {.kind = REASON_ON_HOLD, .remedy = causes[mode->hold_cause].remedy};
+        reasons_add(self->reasons, reason,
+                    "the cluster is on hold %s. Nothing expires; timers, pushes and mirrors wait",
+                    causes[mode->hold_cause].text);
+    }
+}
+
+void half_done_check_awaits(struct decision *self, const struct catalog_stream *stream)
+{
+    static const char AFTER_FILES[] = "restore the streams that adminctl stream info lists under "
+                                      "awaits. To go on without more: adminctl cluster resume";
+    static const char AFTER_PROMOTION[] =
+        "freeze their streams, save the last records, and delete them. To fire the timers at both "
+        "sites: adminctl cluster resume";
+    if (stream->spec.numbers[SPEC_STREAM_AWAITS] == 0) {
+        return;
+    }
+    bool is_table = spec_timers_of(&stream->spec).size != 0;
+    reasons_add_stream(
+        self->reasons,
+        (struct reason){.kind = REASON_ON_HOLD, .remedy = is_table ? AFTER_PROMOTION : AFTER_FILES},
+        is_table ? "on hold, because a mirror's copy was promoted: no timer fires"
+                 : "on hold after a restore from files: nothing expires, and dead letters wait",
+        stream->key);
+}
+
 static bool is_restoring(const struct catalog_stream *stream)
 {
     return stream->deleted_us == 0 && stream->spec.numbers[SPEC_STREAM_RESTORING] != 0;

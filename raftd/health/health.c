@@ -696,10 +696,7 @@ static void check_all(struct decision *self)
         return;
     }
     check_catalog(self);
-    if (catalog_is_on_hold(self->input->catalog)) {
-        reasons_add(self->reasons, about(REASON_ON_HOLD, 0),
-                    "the cluster is on hold after a recovery: it takes only local clients");
-    }
+    half_done_check_hold(self);
     if (self->reports->has_only_voters) {
         const struct report *own = reports_find(self->reports, self->reports->own);
         if (own != NULL) {
@@ -724,6 +721,7 @@ static void check_all(struct decision *self)
         if (stream->deleted_us == 0) {
             check_stream(self, stream);
             half_done_check_freeze(self, stream);
+            half_done_check_awaits(self, stream);
             half_done_check_promotion(self, stream);
         }
     }

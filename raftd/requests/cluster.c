@@ -151,6 +151,8 @@ static const struct {
     [RAILGUN__CLUSTER__OP__SET] = {.handle = settings_change},
     [RAILGUN__CLUSTER__OP__UPGRADE] = {.handle = handle_upgrade},
     [RAILGUN__CLUSTER__OP__RESUME] = {.handle = handle_resume},
+    [RAILGUN__CLUSTER__OP__HOLD] = {.handle = handle_hold},
+    [RAILGUN__CLUSTER__OP__MIRROR_REPORT] = {.handle = handle_mirror_report},
     [RAILGUN__CLUSTER__OP__MOVE_STREAM] = {.handle = handle_move},
     [RAILGUN__CLUSTER__OP__STEP_DOWN] = {.handle = handle_step_down},
     [RAILGUN__CLUSTER__OP__REPAIR_STREAM] = {.handle = handle_repair},

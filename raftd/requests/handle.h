@@ -80,6 +80,8 @@ handle_fn handle_move;
 handle_fn handle_step_down;
 handle_fn handle_repair;
 handle_fn handle_upgrade;
+handle_fn handle_hold;
+handle_fn handle_mirror_report;
 handle_fn handle_resume;
 handle_fn handle_authorities;
 handle_fn handle_add_authority;

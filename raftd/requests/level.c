@@ -4,12 +4,15 @@
 
 #include <inttypes.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/report.view.h"
+#include "raftd/base/holds.h"
+#include "raftd/base/level_need.h"
 #include "raftd/requests/handle.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
@@ -114,10 +117,35 @@ int handle_upgrade(struct raftd *self, struct call *call)
     return 0;
 }
 
+int handle_hold(struct raftd *self, struct call *call)
+{
+    Railgun__CatalogModeChange change = holds_change(HOLD_RESTORE);
+    int error = level_need(self, CLUSTER_LEVEL_SEVEN, "a restore", &call->detail);
+    if (error == 0) { /* if raftd_propose fails, it has answered with the error */
+        (void) raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket,
+                             span_of("cluster"));
+    }
+    return error;
+}
+
+int handle_mirror_report(struct raftd *self, struct call *call)
+{
+    Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change),
+                                         WITH(mirrored_us, clock_real_us())};
+    if (catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_SEVEN) {
+        return ERR_UNSUPPORTED;
+    }
+    raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket, span_of("cluster"));
+    return 0;
+}
+
 int handle_resume(struct raftd *self, struct call *call)
 {
-    Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change), WITH(resume, true)};
-    if (catalog_is_on_hold(raftd_catalog(self))) {
+    const struct cluster_mode *mode = catalog_mode(raftd_catalog(self));
+    uint32_t strongest = call->cluster->hold;
+    Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change), WITH(resume, true),
+                                         .has_hold = strongest != HOLD_RECOVERY, .hold = strongest};
+    if (mode->is_on_hold && mode->hold_cause >= strongest) {
         raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket, span_of("cluster"));
     } else {
         answer(self, call->ticket, true);

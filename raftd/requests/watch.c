@@ -1,5 +1,6 @@
 /* watch: BUS_CATALOG_WATCH. The answer is sent first, changes follow at the end of the
  * turn. */
+#include "raftd/base/holds.h"
 #include "raftd/requests/handle.h"
 
 #include <inttypes.h>
@@ -16,6 +17,8 @@
 #include "raftd/base/raftd.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/catalog/catalog.h"
+#include "raftd/store/catch_up.h"
+#include "raftd/store/claim.h"
 
 /* Does the watcher belong to another cluster? */
 static bool handle_watch_is_foreign(const struct raftd *self, const Railgun__CatalogWatch *request)
@@ -37,9 +40,12 @@ static int handle_watch_lost(struct raftd *self, Railgun__CatalogNumbers *known)
     }
     log_error("raftd's data are from an older copy than logd's",
               "log_group=%" PRIu64 " group_id=%" PRIu64
-              " action=\"logd keeps what raftd does not know\" remedy=\"restore a newer copy of "
-              "raftd's data, or ensure what is missing\"",
+              " action=\"logd keeps what raftd does not know; the cluster goes on hold\" "
+              "remedy=\"restore a newer copy of raftd's data, or follow adminctl cluster status\"",
               known->log_group, known->group_id);
+    if (!holds_begin(self, HOLD_OLD_COPY)) {
+        return ERR_AGAIN;
+    }
     (void) raftd_propose_own(self,
                              RAFTD_COMMAND(.lost = known)); /* if this fails, logd asks again */
     return ERR_AGAIN;
@@ -151,6 +157,9 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
     if (error == 0 && !raftd_leads(self) &&
         request->after_revision > catalog_revision(raftd_catalog(self))) {
         error = ERR_AGAIN; /* the watcher must not go back to an older state */
+    }
+    if (error == 0 && catch_up_is_unnoted(claim_catch_up(raftd_claim(self)))) {
+        error = ERR_AGAIN; /* the watcher would serve clients by the old catalogue */
     }
     struct uuid disk;
     if (error == 0 && request->has_disk) {

@@ -301,6 +301,13 @@ static bool ensure_opens(const struct spec *current, const struct spec *wanted)
            wanted->numbers[SPEC_STREAM_RESTORING] == 0;
 }
 
+/* Does the request only begin or end a stream's hold? Like opening, that needs no new version. */
+static bool ensure_changes_hold(const struct spec *current, const struct spec *wanted)
+{
+    return current->kind == SPEC_STREAM && wanted->given == SPEC_BIT(SPEC_STREAM_AWAITS) &&
+           spec_field_differs(current, wanted, SPEC_STREAM_AWAITS);
+}
+
 /* In a keyed group, waiting messages are far behind although nothing is wrong with them. */
 static bool ensure_has_keyed_distance(const struct spec *current, const struct spec *wanted)
 {
@@ -333,7 +340,8 @@ void ensure_decide(const struct ensure_request *request, const struct spec *curr
     if (request->version < current_version) {
         /* an old version of a program is starting: let it run */
         decision->result = ENSURE_STALE_VERSION;
-    } else if ((request->version > current_version || ensure_opens(current, &request->wanted)) &&
+    } else if ((request->version > current_version || ensure_opens(current, &request->wanted) ||
+                ensure_changes_hold(current, &request->wanted)) &&
                request->mode != ENSURE_MODE_CREATE_ONLY) {
         ensure_decide_higher(request, current, locked, decision);
     } else if (!differs) {

@@ -8,6 +8,7 @@
 #include "common/daemon/witness.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/scan.h"
+#include "raftd/base/holds.h"
 #include "raftd/base/level_need.h"
 #include "raftd/base/raftd.h"
 #include "raftd/catalog/lost_changes.h"
@@ -57,6 +58,12 @@ static bool is_set_back(const struct catch_up *self)
     return catalog_mode(raftd_catalog(self->raftd))->set_back.revision != 0;
 }
 
+bool catch_up_is_unnoted(const struct catch_up *self)
+{
+    return self->is_restored && (self->skipped_to == 0 ||
+                                 catalog_revision(raftd_catalog(self->raftd)) <= self->proposed);
+}
+
 bool catch_up_is_due(const struct catch_up *self)
 {
     return object_store_is_set(self->store) && (self->is_restored || is_set_back(self));
@@ -77,9 +84,13 @@ const char *catch_up_problem(const struct catch_up *self)
 
 /* --- proposing --- */
 
+/* A catalogue that is set back goes on hold in the same entry. */
 static int propose_mode(const struct catch_up *self, bool set_back)
 {
-    Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change), WITH(set_back, set_back)};
+    Railgun__CatalogModeChange change = RAILGUN__CATALOG_MODE_CHANGE__INIT;
+    change = set_back ? holds_change(HOLD_OLD_COPY) : change;
+    change.has_set_back = true;
+    change.set_back = set_back;
     return raftd_propose_own(self->raftd, RAFTD_COMMAND(.mode = &change));
 }
 

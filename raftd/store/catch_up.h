@@ -25,6 +25,8 @@ void catch_up_forget(struct catch_up *self);
 /* The operator has named the store. So it is the right one, even without a readable copy. */
 void catch_up_trust(struct catch_up *self);
 
+/* This lone node was restored, and its catalogue does not show the hold yet. */
+bool catch_up_is_unnoted(const struct catch_up *self);
 /* While this is true, nothing may be changed in the store, and no grace period may end. */
 bool catch_up_is_due(const struct catch_up *self);
 /* Why, for people; "": it may be over in a moment. */

@@ -212,6 +212,7 @@ def test_a_restore_keeps_the_hashes_rules_and_bindings(_: Node) -> None:
         lost.adminctl("store", "ship", "--wait")
         lost.adminctl("down")
         new.adminctl("restore", "--from", f"dir:{store}", "--key", str(key))
+        new.adminctl("cluster", "resume")
         link = Link(new, "app", "app")
         link.channel.basic_publish("orders", "", "x")
         assert link.take("jobs") == b"x" and not link.may("exchange_delete", "orders")

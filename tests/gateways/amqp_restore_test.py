@@ -79,6 +79,7 @@ def test_a_file_keeps_dead_letters_that_have_not_left_their_queue(node: Node) ->
     with channel_at(new) as channel:
         assert channel.queue_declare("jobs", passive=True).method.message_count == 1
         assert take(channel, "jobs")[0] == rejected
+    new.do(f"group resume {RELAY} relay")
 
 
 def test_a_user_who_sees_no_exchanges_gets_no_file_of_a_bound_queue(node: Node) -> None:
@@ -107,10 +108,10 @@ def test_a_restored_relay_waits_for_the_queues(node: Node) -> None:
         old.do(f"stream backup {name} {file}")
         words = node.command("-N", "resumed", "stream", "restore", file)
         notes += subprocess.check_output(words, stderr=subprocess.STDOUT, timeout=PATIENCE).decode()
-    assert new.ask(f"group info {RELAY} relay")["is_paused"]
+    assert new.ask(f"stream info {RELAY}")["spec"]["awaits"] == "*"
     assert len(new.ask(f"timer ls {RELAY}")) == 1
     node.adminctl(*re.findall(r"run: adminctl (group resume .*)", notes)[0].split())
-    assert not new.ask(f"group info {RELAY} relay").get("is_paused")
+    assert not new.ask(f"stream info {RELAY}")["spec"].get("awaits")
     saved.has_the_messages(new)
     saved.routes(new)
 
@@ -147,6 +148,7 @@ def test_the_store_has_all_but_transient_queues(_: Node) -> None:
         (node.dir / "key").write_text(old.do("store key"))
         new = Site(node, "default")
         new.do(f"restore --from dir:{store} --key {node.dir}/key")
+        new.do("cluster resume")
         assert streams(new) == {*QUEUES, RELAY}
         saved.has_the_messages(new, LARGE)
         saved.routes(new)

@@ -227,6 +227,7 @@ def test_a_cluster_from_a_copy_of_the_disks_posts_nothing_until_it_is_told(_: No
         site.node.up()
         wait_for(lambda: "pauses the push 'hook'" in site.error("stream repair --all"))
         site.do("stream repair --all --accept-loss")
+        site.do("cluster resume")
         assert site.ask("group info s hook")["is_paused"]
         assert not select.select([receiver], [], [], 0)[0]
         site.do("push resume s hook")

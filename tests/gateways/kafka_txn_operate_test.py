@@ -32,6 +32,7 @@ def repair(node: Node) -> None:
     node.up()
     wait_for(lambda: attempt(node, "stream", "repair", "s").returncode == 4)
     node.adminctl("stream", "repair", "s", "--accept-loss")
+    node.adminctl("cluster", "resume", "--force")
 
 
 def test_the_command_aborts_in_all_streams_and_fences(node: Node) -> None:

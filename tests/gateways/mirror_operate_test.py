@@ -56,6 +56,7 @@ def test_a_copy_refuses_writers_and_goes_on_after_repairs_and_restores(node: Nod
         copy.do("down")
 
         restored.do(f"restore --from dir:{lost.dir}/store --key {lost.dir}/key")
+        restored.do("cluster resume")
         assert restored.ask("group info s g")["floor"] == 1
         restored.mirror(source)
         goes_on(restored)
@@ -66,6 +67,7 @@ def test_a_copy_refuses_writers_and_goes_on_after_repairs_and_restores(node: Nod
         lost.up()
         wait_for(lambda: "--accept-loss" in output(*lost.command("stream", "repair", "--all")))
         copy.do("stream repair --all --accept-loss")
+        copy.do("cluster resume")
         goes_on(copy)
 
         # Only its ID tells this source from the old one.

@@ -172,6 +172,7 @@ def test_a_restored_stream_is_still_a_promoted_one(node: Node) -> None:
                 again.do(f"stream restore {lost.dir}/b.tar --as {name}")
         again.do("down")
         new.up()
+        again.do("cluster resume")
         again.mirror(east)
         forks = {row["stream"]: row["fork"] for row in again.ask("mirror promote m")}
         assert forks == {"a": 3, "b": 3} and "later" in again.do("read a")

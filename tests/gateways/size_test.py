@@ -109,6 +109,7 @@ def test_backups_mirrors_and_the_store_keep_the_size(_: Node) -> None:
         key.write_text(old.adminctl("store", "key"))
         old.adminctl("store", "ship", "--wait")
         new.adminctl("restore", "--from", f"dir:{store}", "--key", str(key))
+        new.adminctl("cluster", "resume")
         assert kept(new, "stored") == wanted
         old.adminctl("stream", "backup", "stored", file)
         for name in "a", "b":

@@ -317,6 +317,7 @@ class Storm(Clients):
     def restored(self) -> Iterator[railgun.Client]:
         with Node(*PORT) as node:
             node.adminctl("restore", "--from", self.store, "--key", str(self.key))
+            node.adminctl("cluster", "resume")
             with connect("127.0.0.1") as client:
                 yield client
             verify(node)

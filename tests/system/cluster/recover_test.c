@@ -183,6 +183,8 @@ TEST_WITHIN(a_cluster_whose_nodes_were_all_restored_continues_from_its_backup, 2
     cluster_open(self, 3);
     start_some(self, 3);
     SHELL(self, 0, "$A stream ensure orders && seq 20 | $A pub orders");
+    ck_assert(WAIT_FOR(has_three_replicas(self, 0, "orders"), LONG));
+    SHELL(self, 0, "$A node drain 3"); /* the recovery must end that */
     for (int i = 0; i < 3; i++) {
         cluster_crash(self, i);
         SHELL(self, i, "$A node restored $D");

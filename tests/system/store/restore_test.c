@@ -235,6 +235,7 @@ TEST_WITHIN(users_keep_their_tokens_and_quotas_and_exchanges_come_back_with_a_re
     RUN(&place, "$A stream lock a | grep max_age_ms && $A group lock a g | grep ack_wait_ms && "
                 "$A group info a g | grep '^version *3$'");
     /* the old token, with the address and authority of the new cluster */
+    RUN(&place, "$A cluster resume");
     RUN(&place, "$A user token add shop > $K.new && sed \"s/rgt1[^@]*/$(grep -o 'rgt1[^@]*' "
                 "$K.old)/\" $K.new > $K.string && ! cmp $K.new $K.string && "
                 "RAILGUN_SERVER=file:$K.string ${A%% *} pub a 2");

@@ -108,6 +108,16 @@ uint64_t stream_date_of_us(const struct stream *self, uint64_t wait_ms)
     return wait_ms * 1000;
 }
 
+bool stream_is_on_hold(const struct stream *self)
+{
+    return self->is_on_hold;
+}
+
+bool stream_may_expire(const struct stream *self)
+{
+    return !self->is_on_hold;
+}
+
 uint64_t stream_too_old(const struct stream *self, uint64_t age_us)
 {
     (void) self;

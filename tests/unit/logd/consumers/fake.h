@@ -46,6 +46,7 @@ struct stream {
     uint64_t large; /* an offset whose record has 10,000 bytes; 0: none */
     unsigned reads;
     bool is_gone;
+    bool is_on_hold;
     bool has_keys; /* the key of a record is "k.OFFSET.x" */
     bool is_away;  /* only the object store has the records, and does not answer */
 };

@@ -54,6 +54,19 @@ static void expect_end_after(uint64_t days)
     ck_assert_uint_eq(fake.expired_group, FAKE_GROUP);
 }
 
+TEST(the_idle_time_begins_when_a_hold_ends_also_for_another_leader)
+{
+    use(TTL_DAYS);
+    pass(TTL_DAYS - 1);
+    fake.stream.is_on_hold = true;
+    restart();
+    pass(2 * (uint64_t) TTL_DAYS);
+    ck_assert_uint_eq(fake.expired_group, 0);
+    fake.stream.is_on_hold = false;
+    restart();
+    expect_end_after(TTL_DAYS);
+}
+
 /* Returns whether the group's time begins again. */
 static bool disturb(uint64_t how)
 {
@@ -176,6 +189,15 @@ TEST(a_kafka_group_ends_a_week_after_its_last_commit_and_member)
     ck_assert(!ends_after(6, false, 7) && !ends_after(30, true, 7) && !ends_after(6, false, 7));
     ck_assert(!ends_after(2, false, 30)); /* a longer retention holds at once */
     ck_assert(ends_after(0, false, 7));
+}
+
+TEST(a_hold_counts_as_a_use_of_a_kafka_group)
+{
+    commit(false);
+    fake.stream.is_on_hold = true;
+    ck_assert(!ends_after(30, false, 7));
+    fake.stream.is_on_hold = false;
+    ck_assert(!ends_after(6, false, 7) && ends_after(2, false, 7));
 }
 
 TEST(an_upgrade_deletes_no_kafka_group)

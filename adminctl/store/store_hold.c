@@ -1,0 +1,50 @@
+/* store_hold: see the header. */
+#include "adminctl/store/store_hold.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/wire/mode.h"
+
+#include "adminctl/base/request.h"
+#include "adminctl/store/saved_catalog.h"
+
+int store_hold_begin(struct ctl *ctl)
+{
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__HOLD)};
+    struct uuid own;
+    struct uuid owner = {{0}};
+    int result = lost_own_cluster(ctl, &own);
+    result = result == 0 ? lost_owner(ctl, &owner) : result;
+    if (result != 0 || uuid_equal(&own, &owner)) {
+        return result;
+    }
+    result = ASK(ctl, &request, "put the cluster on hold", NULL);
+    if (result == 0) {
+        ctl_note(
+            "the cluster is on hold until `adminctl store take-over --yes`: nothing expires, no "
+            "timer fires, and the restored users cannot log in. To end the hold in a drill: "
+            "adminctl cluster resume");
+    }
+    return result;
+}
+
+int store_hold_end(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    Railgun__Cluster status = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__SET)};
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__RESUME),
+                                WITH(hold, HOLD_OLD_COPY)};
+    int result = ASK(ctl, &status, "ask for the cluster's level", &answer);
+    if (result != 0 || answer->level < CLUSTER_LEVEL_SEVEN) { /* it would end any hold */
+        return result;
+    }
+    SCAN_FREE(&answer);
+    result = ASK(ctl, &request, "end the hold", &answer);
+    return result == 0 && answer->n_unconfirmed != 0
+               ? ctl_refuse(ERR_TIMEOUT,
+                            "the store is taken over, but node %" PRIu32 " may still be on hold. "
+                            "Start that node: it then follows the others",
+                            answer->unconfirmed[0])
+               : result;
+}

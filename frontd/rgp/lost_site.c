@@ -1,0 +1,76 @@
+/* lost_site: see the header. Owns nothing. The mirror's user may only read, so it must never stop
+ * the timers of a stream that it cannot read, nor those of a node that has run for long. */
+#include "frontd/rgp/lost_site.h"
+
+#include "common/base/clock.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
+#include "common/wire/hold.h"
+
+#include "frontd/base/request.h"
+#include "frontd/catalog/catalog.h"
+#include "frontd/catalog/to_raftd.h"
+#include "frontd/session/auth.h"
+
+enum { RETURNING_MS = 60000 }; /* for so long after its start, a node may be a lost site's */
+#define NOTE_AGAIN_US (UINT64_C(24) * 3600 * 1000000)
+
+/* The catalogue shows the result. If it does not, the next list asks again. */
+static void ignore_answer(struct request *request, enum bus_outcome outcome,
+                          const struct bus_message *reply)
+{
+    (void) request;
+    (void) outcome;
+    (void) reply;
+}
+
+static void tell_raftd(struct frontd *frontd, uint16_t type, struct span meta)
+{
+    if (to_raftd_has_room(frontd->raftd)) {
+        to_raftd_ask(frontd->raftd, frontd_request_new(frontd, ignore_answer), type, meta);
+    }
+}
+
+static bool must_go_on_hold(const struct session *session, const struct catalog_stream *table)
+{
+    struct stream_spec_view spec = stream_spec_view(table->spec);
+    struct rules_wish wish = {ACCESS_SUB, RULES_STREAM, spec.timers_of, {0}};
+    return spec.timers_of.size != 0 && spec.awaits.size == 0 && spec.frozen == 0 &&
+           spec.copy_of.size == 0 && !spec.restoring && auth_may(session, &wish);
+}
+
+static void put_on_hold(struct frontd *frontd, const struct catalog_stream *table)
+{
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, table->namespace_),
+               WITH_MESSAGE(ensure, ensure, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                            WITH(name, table->name), WITH(version, table->version),
+                            WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY),
+                            WITH_MESSAGE(stream, stream_spec, .awaits = span_of(AWAITS_OPERATOR))));
+    tell_raftd(frontd, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
+}
+
+bool lost_site_hear(struct session *session, const Railgun__List *list)
+{
+    struct frontd *frontd = session->frontd;
+    const struct cluster_mode *mode = catalog_mode(frontd->catalog);
+    bool is_settled = true;
+    if (mode->level < CLUSTER_LEVEL_SEVEN) {
+        return true;
+    }
+    if (list->copies_timers && clock_real_us() > mode->mirrored_us + NOTE_AGAIN_US) {
+        LOCAL_BUF(meta);
+        VIEW_WRITE(&meta, cluster, .op = RAILGUN__CLUSTER__OP__MIRROR_REPORT);
+        tell_raftd(frontd, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, buf_span(&meta));
+    }
+    bool is_returning = loop_now_ms(frontd->loop) < frontd->ready_ms + RETURNING_MS;
+    for (size_t i = 0; is_returning && i < list->n_promoted; i++) {
+        const struct catalog_stream *table = session_stream(session, span_of(list->promoted[i]));
+        if (table != NULL && must_go_on_hold(session, table)) {
+            put_on_hold(frontd, table);
+            is_settled = false;
+        }
+    }
+    return is_settled;
+}

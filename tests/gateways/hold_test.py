@@ -1,0 +1,230 @@
+"""The hold after each kind of recovery: what waits, and which command ends it."""
+
+import json
+import shutil
+import signal
+import subprocess
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from itertools import permutations
+from typing import Any
+
+from amqp_saved import OPTIONS, RELAY, channel_at, send, take
+from gateway_node import PATIENCE, Node, main, wait_for
+from mirror_sites import Site
+from timers_saved import fire, payloads
+
+PROMPT = {"RAILGUN_RAFTD_STORE_MAX_LAG": "5s"}
+
+
+def holds(node: Node) -> str:
+    """Return what the health says about holds, with the remedies."""
+    status = node.command("cluster", "status", "-o", "json")
+    done = subprocess.run(status, capture_output=True, timeout=PATIENCE, check=False)
+    reasons = json.loads(done.stdout).get("reasons", [])
+    return " ".join(str(each) for each in reasons if "on_hold" in each.values())
+
+
+def logs_in(node: Node, secret: str, port: int) -> bool:
+    """Is the token of this connection string accepted?"""
+    token = secret.removeprefix("railgun://").partition("@")[0]
+    done = subprocess.run(
+        [node.program, "auth", "whoami", "--timeout", "2s"],
+        env={"RAILGUN_SERVER": f"railgun://{token}@127.0.0.1:{port}"},
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
+        check=False,
+    )
+    assert done.returncode == 0 or "on hold" in done.stderr, done.stderr
+    return done.returncode == 0
+
+
+def port_of(node: Node) -> int:
+    return int((node.dir / "run/frontd-0.address").read_text().rpartition(":")[2])
+
+
+def declare(channel: Any, name: str, dead_to: str) -> None:
+    arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead_to}
+    channel.queue_declare(name, durable=True, arguments=arguments)
+
+
+def count(channel: Any, queue: str) -> int:
+    return int(channel.queue_declare(queue, passive=True).method.message_count)
+
+
+def prepare(site: Site) -> None:
+    site.do("stream ensure jobs --timers")
+    with channel_at(site) as channel:
+        channel.exchange_declare("shop", "fanout", durable=True)
+        channel.queue_declare("late", durable=True)
+        declare(channel, "short", "late")
+
+
+@contextmanager
+def time_stands_still(site: Site) -> Iterator[None]:
+    """A timer and a message come due before the block, which must end the hold."""
+    site.do("pub jobs due --after 1ms --timer due")
+    with channel_at(site) as channel:
+        send(channel, "", "short", b"overdue", expiration="1")
+        wait_for(lambda: "on hold" in site.do("stream info jobs -o json"))
+        assert (count(channel, "short"), count(channel, "late")) == (1, 0)
+    assert payloads(site) == []
+    yield
+    assert not holds(site.node)
+    wait_for(lambda: payloads(site) == ["due"])
+    with channel_at(site) as channel:
+        assert take(channel, "late")[0] == b"overdue"
+
+
+def restart(node: Node) -> None:
+    node.adminctl("down")
+    node.up()
+
+
+def start_store(site: Site) -> None:
+    (site.node.dir / "store").mkdir()
+    site.do(f"store set dir:{site.node.dir}/store")
+    (site.node.dir / "key").write_text(site.do("store key"))
+
+
+def test_a_restored_lone_node_is_on_hold_until_cluster_resume(_: Node) -> None:
+    def publish() -> None:
+        with channel_at(site) as channel:
+            send(channel, "shop", "", b"order")
+
+    with Node(*OPTIONS) as node, ThreadPoolExecutor() as pool:
+        site = Site(node, "default")
+        prepare(site)
+        site.do("down")
+        site.do(f"node restored {node.dir}")
+        node.up()
+        assert not logs_in(node, site.secret, port_of(node))
+        site.do("stream repair --all --accept-loss")
+        restart(node)
+        assert "adminctl cluster resume" in holds(node)
+        assert not logs_in(node, site.secret, port_of(node))
+        published = pool.submit(publish)
+        wait_for(lambda: node.metric("amqp_route_checks_total", "frontd-15") != 0)
+        with time_stands_still(site):
+            with channel_at(site) as channel:  # a binding that the catalogue had lost
+                channel.queue_declare("orders", durable=True)
+                channel.queue_bind("orders", "shop")
+            assert not published.done()
+            site.do("cluster resume")
+        published.result(PATIENCE)
+        with channel_at(site) as channel:
+            assert take(channel, "orders")[0] == b"order"
+        assert logs_in(node, site.secret, port_of(node))
+
+
+def test_a_restore_is_on_hold_until_the_take_over_and_so_is_the_site_that_returns(_: Node) -> None:
+    with Node(*OPTIONS, env=PROMPT) as lost, Node(*OPTIONS, env=PROMPT) as node:
+        old = Site(lost, "default")
+        start_store(old)
+        prepare(old)
+        old.do("store ship --wait")
+        old.do("down")
+        own = node.adminctl("user", "add", "own", "--role", "root").strip()
+        node.adminctl("restore", "--from", f"dir:{lost.dir}/store", "--key", f"{lost.dir}/key")
+        new = Site.__new__(Site)
+        new.node, new.namespace = node, "default"
+        assert "adminctl store take-over" in holds(node)
+        assert logs_in(node, own, port_of(node))
+        assert not logs_in(node, old.secret, port_of(node))
+        with time_stands_still(new):
+            new.do("store take-over --yes")
+        assert logs_in(node, old.secret, port_of(node))
+        new.do("store ship --wait")
+
+        lost.up()
+        wait_for(lambda: "another cluster uses its store" in holds(lost))
+        assert logs_in(lost, old.secret, port_of(lost))
+        with time_stands_still(old):
+            old.do("cluster resume")
+
+
+def test_a_copy_that_nobody_has_marked_finds_out_by_the_store(_: Node) -> None:
+    with Node(*OPTIONS, env=PROMPT) as node:
+        site = Site(node, "default")
+        start_store(site)
+        site.do("store ship --wait")
+        site.do("down")
+        shutil.copytree(node.dir / "data", node.dir / "copy")
+        node.up()
+        site.do("stream ensure newer")
+        site.do("store ship --wait")
+        site.do("down")
+        shutil.rmtree(node.dir / "data")
+        (node.dir / "copy").rename(node.dir / "data")
+        node.up()
+        wait_for(lambda: "its disks are an old copy" in holds(node))
+        assert not logs_in(node, site.secret, port_of(node))
+
+
+def test_retry_queues_come_back_from_files_in_any_order(node: Node) -> None:
+    old = Site(node, "retries")
+    with channel_at(old) as channel:
+        channel.exchange_declare("again", "fanout", durable=True)
+        declare(channel, "work", "wait")
+        channel.queue_declare("wait", durable=True, arguments={"x-dead-letter-exchange": "again"})
+        channel.queue_bind("work", "again")
+    for name in RELAY, "wait", "work":
+        old.do(f"stream backup {name} {node.dir}/{name}.tar")
+    for number, (first, last) in enumerate([*permutations(("wait", "work"))] * 2):
+        new = Site(node, f"retries{number}")
+        for name in [RELAY] * (number >= 2) + [first]:
+            new.do(f"stream restore {node.dir}/{name}.tar")
+        assert f"{new.namespace}/{first}" in holds(node)
+        with channel_at(new) as channel:
+            send(channel, "", first, b"rejected")
+            take(channel, first, rejects=True)
+            send(channel, "", first, b"overdue", expiration="1")
+            assert count(channel, first) == 1
+            new.do(f"stream restore {node.dir}/{last}.tar")
+            assert not holds(node)
+            assert [take(channel, last)[0] for _ in range(2)] == [b"rejected", b"overdue"]
+
+
+def test_cluster_resume_ends_the_hold_of_a_queue_whose_target_never_comes(node: Node) -> None:
+    old, new = Site(node, "whole"), Site(node, "partial")
+    prepare(old)
+    old.do(f"stream backup short {node.dir}/short.tar")
+    restore = node.command("-N", "partial", "stream", "restore", f"{node.dir}/short.tar")
+    said = subprocess.check_output(restore, stderr=subprocess.STDOUT, text=True, timeout=PATIENCE)
+    assert "'late'" in said and f"adminctl group resume {RELAY} relay -N partial" in said
+    assert "adminctl cluster resume" in holds(node)
+    assert "resumed" in node.adminctl("cluster", "resume")
+    assert not holds(node)
+    with channel_at(new) as channel:
+        send(channel, "", "short", b"overdue", expiration="1")
+        wait_for(lambda: count(channel, "short") == 0)
+
+
+def test_a_lost_site_that_returns_fires_no_timer_of_a_promoted_stream(node: Node) -> None:
+    with Node("--listen", "127.0.0.1") as lost:
+        east, west = Site(lost, "default"), Site(node, "west")
+        for name in "jobs", "local":
+            east.do(f"stream ensure {name} --timers")
+        west.do(f"mirror ensure m --from {east.url} --secret-file - --streams jobs", east.secret)
+        west.do("mirror verify m")
+        west.wait("jobs._timers")
+        east.do("pub jobs once --after 8s --timer once")
+        west.wait("jobs._timers", end=2)
+        lost.signal_all(signal.SIGKILL)
+        west.do("mirror promote m --accept-loss")
+        wait_for(lambda: payloads(west) == ["once"])
+        lost.up()
+        east.link.target = port_of(lost)
+        wait_for(lambda: "jobs._timers" in holds(lost))
+        fire(east, "own", "local")
+        assert payloads(east) == []
+        east.do("stream freeze jobs")
+        east.do("stream delete jobs --yes jobs")
+        assert not holds(lost)
+        west.do("mirror delete m --yes m")
+
+
+if __name__ == "__main__":
+    main(globals(), *OPTIONS)
