@@ -254,6 +254,13 @@ static uint64_t load_gone(struct loading *self, const struct dead_letters *lette
     return at;
 }
 
+/* A journal with small files takes only small batches. */
+static uint32_t bytes_fit(const struct loading *self, uint32_t bytes)
+{
+    const struct logd *logd = stream_logd(self->groups->stream);
+    return (uint32_t) min_u64(bytes, logd->options.journal.file_bytes / 8);
+}
+
 /* Read once from `letters`, from offset `at` on, and add the records. Returns the next offset; if
  * it is `at`, nothing can be read now. */
 static uint64_t load_some(struct loading *self, const struct dead_letters *letters, uint64_t at)
@@ -278,8 +285,8 @@ static uint64_t load_some(struct loading *self, const struct dead_letters *lette
         error = error == 0 || error == ERR_AGAIN ? error : ERR_CORRUPT;
     } else {
         uint64_t count = last - at + 1;
-        error = stream_read(stream, at, count < room ? (uint32_t) count : room, PAGE_BYTES, &page,
-                            &corrupt_last);
+        error = stream_read(stream, at, count < room ? (uint32_t) count : room,
+                            bytes_fit(self, PAGE_BYTES), &page, &corrupt_last);
         self->is_waiting = error == ERR_AGAIN; /* for the object store */
     }
     if (error == ERR_CORRUPT) {
@@ -307,7 +314,8 @@ static void load_batch(struct loading *self)
         for (uint64_t at = letters->first; at <= letters->last;) {
             uint64_t next = load_some(self, letters, at);
             if (next == at || self->hosted->progress.noted != 0 ||
-                self->move->count == MOVE_RECORDS_MAX || self->batch.size >= MOVE_BYTES) {
+                self->move->count == MOVE_RECORDS_MAX ||
+                self->batch.size >= bytes_fit(self, MOVE_BYTES)) {
                 return;
             }
             at = next;
