@@ -247,6 +247,8 @@ def drain(limit: str, world: World) -> None:
                 world.machine.skip(MEASURE_S)
                 give_chance(partial(is_refused, world), 1)
             takes_records(world, False)
+            give_chance(lambda: not is_refused(world), 2)  # sealing makes some room
+            takes_records(world, False)
 
         world.machine.remark(f"{[route.name for route in fillers]} fill it")
         eventually(fill)

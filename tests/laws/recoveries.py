@@ -101,8 +101,8 @@ class Recovery:
 
     def silence(self, daemon: str) -> None:
         """On a drawn part of the nodes, this daemon copies nothing any more."""
-        nodes = self.world.nodes
-        for node in self.world.dice.sample(nodes, self.world.dice.randrange(len(nodes))):
+        nodes, dice = self.world.nodes, self.world.dice
+        for node in dice.sample(nodes, dice.randrange(1, len(nodes))) if nodes[1:] else []:
             self.world.machine.remark(f"{daemon} of node {node.number} ends")
             node.hold(daemon)
             for pid in node.pids(daemon):
@@ -117,11 +117,16 @@ class Recovery:
     def cut_uploads(self) -> None:
         """Messages move while only some nodes upload. Then all nodes fail."""
         world = self.world
+        if maybe(world, 0.3):  # a stream with over 1 MB of new records is uploaded on its own
+            large = world.dice.choice(self.ledger.routes)
+            large.body_bytes = limits.LARGE_BYTES
+            self.ledger.offer(30, [large])
+            self.ledger.wait_for_programs()
         self.maybe_limit()
         promises = self.ship()
         self.silence("tierd")
         self.move()
-        objects, more = {*world.store.rglob("*")}, world.dice.choice([0, 1, 3, 9])
+        objects, more = {*world.store.rglob("*")}, world.dice.choice([1, 3, 9])
         give_chance(lambda: len({*world.store.rglob("*")} - objects) >= more)
         self.lose(world.nodes, promises)
 
@@ -445,8 +450,8 @@ WITH_STORE, WITHOUT = [(1, True), (3, True)], [(1, False), (1, False), (3, False
 WAYS: dict[str, tuple[Callable[[Recovery], None], list[tuple[int, bool]]]] = {
     "majority": (majority_is_lost, [(3, True), (3, False)]),
     "snapshot": (snapshots_return, [(1, True), (1, False), *WITH_STORE]),
-    "repair": (disks_are_lost, [(3, True), *WITH_STORE]),
-    "restore": (cluster_is_lost, [(3, True), *WITH_STORE]),
+    "repair": (disks_are_lost, [(3, True), (3, True), *WITH_STORE]),
+    "restore": (cluster_is_lost, [(3, True), (3, True), *WITH_STORE]),
     "drill": (drill_becomes_real, [(1, True), *WITH_STORE]),
     "unmarked": (unmarked_snapshots_return, [(1, True), *WITH_STORE]),
     "files": (files_are_restored, WITHOUT),
