@@ -23,6 +23,7 @@
 #include "adminctl/backup/awaits.h"
 #include "adminctl/backup/groups.h"
 #include "adminctl/backup/manifest.h"
+#include "adminctl/backup/moved.h"
 #include "adminctl/backup/one_stream.h"
 #include "adminctl/backup/routing.h"
 #include "adminctl/backup/runs.h"
@@ -419,7 +420,7 @@ static int write_timers(struct writing *self)
     return result == 0 ? begin_files(self, span_of(name), prefix) : result;
 }
 
-/* The runs that the stream does not take now become the last records of its backup. */
+/* The runs that the stream does not take now, and the messages that it has moved, become the last records of its backup. */
 static int write_waiting_runs(struct writing *self)
 {
     struct rg_record record = {.ts_us = max_u64(self->run_ts_us, self->archive.now_s * 1000000)};
@@ -449,6 +450,7 @@ static int write_stream(struct writing *self)
     backup_name_groups(&self->backup, self->groups);
     self->partitions++;
     result = transactions_await_outputs(self->ctl, &self->backup);
+    result = result == 0 ? moved_read(self->ctl, &self->backup, &self->runs.waiting) : result;
     result = result == 0 ? write_waiting_runs(self) : result;
     result = result == 0 ? routing_save(self->ctl, &self->backup) : result;
     result = result == 0 ? awaits_save(self->ctl, &self->backup) : result;
@@ -545,6 +547,7 @@ static int stream_backup(struct ctl *ctl)
     self.archive.now_s = timesource_real_us(timesource_system()) / 1000000;
     int result = ctl_connect(ctl);
     result = result == 0 ? transactions_await_chosen(ctl, UINT64_MAX) : result;
+    result = result == 0 ? moved_join_series(ctl, ctl->arguments[0]) : result;
     result = result == 0 ? describe(&self) : result;
     if (result == 0 && backup_timers_of(&self.backup).size != 0) {
         result = ctl_refuse(ERR_BAD_REQUEST, "timers are backed up with their stream: name '%s'",

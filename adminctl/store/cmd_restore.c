@@ -31,7 +31,7 @@
 #include "adminctl/records/message.h"
 #include "adminctl/store/key_file.h"
 #include "adminctl/store/live_streams.h"
-#include "adminctl/store/saved_outputs.h"
+#include "adminctl/store/saved_moves.h"
 #include "adminctl/store/saved_records.h"
 #include "adminctl/store/saved_streams.h"
 #include "adminctl/store/saved_timers.h"
@@ -54,7 +54,8 @@ struct restore_all {
     struct lost_wish wish;
     struct lost_live live;
     uint64_t existing;
-    uint64_t doubts; /* notes about what may be missing */
+    uint64_t doubts;     /* notes about what may be missing */
+    uint64_t lost_moves; /* messages that may be neither in their source nor in their target */
     struct lost_counts counts;
     struct lost_access access;
 };
@@ -429,7 +430,9 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
     }
     (void) progress_stop(&progress); /* the time is not shown */
     for (size_t i = 0; result == 0 && i < count; i++) {
-        self->doubts += !all[i].is_open || checks ? lost_rewind(&all[i], all, count) : 0;
+        if (!all[i].is_open || checks) {
+            result = lost_moves_rewind(ctl, &all[i], all, count, &self->lost_moves);
+        }
     }
     for (size_t i = 0; result == 0 && i < count; i++) {
         const struct backup *backup = &all[i].backup;
@@ -437,7 +440,7 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
             continue;
         }
         lost_name_dead_streams(&all[i], all, count);
-        result = lost_outputs_send(ctl, &all[i], all, count);
+        result = lost_moves_send(ctl, &all[i], all, count);
         for (size_t j = 0; result == 0 && j < backup->group_count; j++) {
             result =
                 rebuild_group(ctl, backup->name, backup, &backup->groups[j], &backup->stream_id);
@@ -642,7 +645,7 @@ static bool is_complete(const struct restore_all *self)
 {
     const struct lost_live *live = &self->live;
     return live->unreadable == 0 && live->guessed == 0 && self->doubts == 0 &&
-           self->counts.incomplete == 0 && self->counts.refused == 0 &&
+           self->lost_moves == 0 && self->counts.incomplete == 0 && self->counts.refused == 0 &&
            recents_problems(live->recents)[0] == '\0' && !rebuild_has_omitted();
 }
 
@@ -669,6 +672,7 @@ static int show(const struct restore_all *self)
     } else {
         output_number(out, "lost", self->counts.lost);
     }
+    output_number(out, "lost_moves", self->lost_moves);
     output_number(out, "refused", self->counts.refused);
     output_number(out, "unreadable", live->unreadable);
     output_number(out, "guessed", live->guessed);

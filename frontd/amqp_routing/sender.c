@@ -83,9 +83,13 @@ static void copy_end(struct amqp_sender *self, struct note note, int error)
 
 static void on_results(void *ud, struct gateway_results *results)
 {
+    struct amqp_sender *self = ud;
     while (gateway_results_next(results)) {
         struct note note;
         memcpy(&note, results->note.data, sizeof(note));
+        if (results->outcome != GATEWAY_FAILED && self->events->on_copy != NULL) {
+            self->events->on_copy(self->ud, note.sending, note.log_group, results->offset);
+        }
         copy_end(ud, note, results->outcome == GATEWAY_FAILED ? -(int) results->error.code : 0);
     }
 }

@@ -40,6 +40,8 @@ struct amqp_sending {
 struct amqp_sender_events {
     /* It may free the sending, but must not send. It may be called during amqp_sender_send. */
     void (*on_outcome)(void *ud, struct amqp_sending *sending, enum amqp_outcome outcome);
+    /* A stream has stored its copy at this offset. May be NULL. */
+    void (*on_copy)(void *ud, struct amqp_sending *sending, uint64_t log_group, uint64_t offset);
     /* Shall this stream get a copy? May be NULL. */
     bool (*wants)(void *ud, struct amqp_sending *sending, const struct amqp_target *target);
 };

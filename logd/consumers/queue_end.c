@@ -96,7 +96,8 @@ uint64_t queue_end_turn(struct groups *self)
         !stream_is_gone(self->stream)) {
         (void) discard(self); /* they may take the letters' room; or the next turn tries again */
     }
-    if (stream_is_gone(self->stream) || awaits_letters || self->stream->outbox.bytes != 0) {
+    if (stream_is_gone(self->stream) || awaits_letters || self->stream->outbox.bytes != 0 ||
+        keep_delays_end(self->stream)) {
         return UINT64_MAX;
     }
     if (now_ms >= queue->ask_at_ms) {
