@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/gateways/amqp_binding.h"
 #include "common/gateways/amqp_exchange.h"
+#include "common/gateways/amqp_reach.h"
 #include "common/gateways/amqp_vhost.h"
 
 enum { FAILURES_QUIET = 5, RETRY_US = 2000000 };
@@ -137,8 +138,31 @@ static void compare(struct pass *self, struct span name, struct routes theirs, s
     }
 }
 
-static void compare_all(struct pass *self, struct span theirs, struct span ours)
+/* Programs make exchanges for their temporary queues all the time. Those would pile up here. */
+static struct amqp_reach *find_needed(struct span exchanges, struct span streams)
 {
+    struct amqp_reach *needed = amqp_reach_new(exchanges);
+    VIEW_EACH (list_item, item, list_ok_view(streams).items) {
+        if (amqp_vhost_has(&item)) {
+            amqp_reach_add_queue(needed, stream_spec_view(item.spec).bindings);
+        }
+    }
+    return needed;
+}
+
+static uint64_t sum_bindings(struct span streams)
+{
+    uint64_t sum = 0;
+    VIEW_EACH (list_item, item, list_ok_view(streams).items) {
+        sum += amqp_vhost_has(&item) ? hash_bytes(stream_spec_view(item.spec).bindings, 0) : 0;
+    }
+    return sum;
+}
+
+static void compare_all(struct pass *self, struct span theirs, struct span ours,
+                        struct span streams)
+{
+    struct amqp_reach *needed = find_needed(theirs, streams);
     struct view_list items = list_ok_view(ours).items;
     struct span *all = MEM_NEW_ARRAY(items.count + 1, struct span);
     struct hash *unseen = hash_new();
@@ -147,7 +171,7 @@ static void compare_all(struct pass *self, struct span theirs, struct span ours)
     }
     VIEW_EACH (list_item, item, list_ok_view(theirs).items) {
         const struct span *found = hash_remove(unseen, item.name);
-        if (is_durable(&item)) {
+        if (is_durable(&item) || amqp_reach_has(needed, item.name)) {
             compare(self, item.name, routes_of(item.encoded),
                     routes_of(found != NULL ? *found : span_of("")));
         }
@@ -157,6 +181,7 @@ static void compare_all(struct pass *self, struct span theirs, struct span ours)
             remark_surplus(self, item.name, "the exchange");
         }
     }
+    amqp_reach_destroy(&needed);
     hash_destroy(&unseen);
     mem_free(all);
 }
@@ -183,12 +208,15 @@ bool exchanges_turn(struct exchanges *self, const struct mirror *mirror, uint64_
     struct span streams;
     int result = list_update(self, &self->theirs, mirror->type->listed(mirror->source, &streams));
     result = result == 0 ? list_update(self, &self->ours, mirror->home) : result;
+    uint64_t bound_sum = sum_bindings(streams);
+    self->is_compared &= bound_sum == self->bound_sum;
+    self->bound_sum = bound_sum;
     if (result == 0 && self->is_compared &&
         (self->failures == 0 || client_now_us() < self->retry_us)) {
         return true;
     }
     if (result == 0) {
-        compare_all(&pass, buf_span(&self->theirs.items), buf_span(&self->ours.items));
+        compare_all(&pass, buf_span(&self->theirs.items), buf_span(&self->ours.items), streams);
     } else {
         remarks_add(&pass.missing, REMARK(MISSING),
                     AMQP_VHOST_LACKS "the exchanges cannot be listed: %s", rg_last_error(NULL));

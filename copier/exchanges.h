@@ -1,5 +1,6 @@
-/* exchanges: adds the durable AMQP exchanges of a Railgun source to this site, with their bindings.
- * They are not copies: clients may change them here. @thread main */
+/* exchanges: adds the AMQP exchanges of a Railgun source to this site, with their bindings: the
+ * durable ones, and all that lead to a durable queue, because waiting messages may need them. They
+ * are not copies: clients may change them here. @thread main */
 #ifndef COPIER_EXCHANGES_H
 #define COPIER_EXCHANGES_H
 
@@ -13,7 +14,8 @@ struct exchange_list {
 /* Zeroed at first. */
 struct exchanges {
     struct exchange_list theirs, ours;
-    bool is_compared;   /* since either list has changed */
+    uint64_t bound_sum; /* of the bindings of the source's streams */
+    bool is_compared;   /* since one of these has changed */
     unsigned failures;  /* turns in a row */
     uint64_t retry_us;  /* when refused changes are tried again */
     struct buf remarks; /* on the differences that stay */

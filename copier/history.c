@@ -52,7 +52,10 @@ static int check_anchor(struct copy *self, const struct page *anchor, bool has_n
     LOCAL_PAGE(ours, page_offset(anchor, 0));
     int result =
         history_read_copy(self, (struct read_view){.max_records = 1}, ours.from + 1, &ours);
-    bool may_lack = ours.from <= self->info.skipped ||
+    /* A work queue's new leader shows the jobs that it keeps for copies until it has judged them. */
+    bool may_be_kept = self->mirror->type->has_pipelines &&
+                       stream_spec_view(buf_span(&self->attempt.info.spec)).retention != 0;
+    bool may_lack = ours.from <= self->info.skipped || may_be_kept ||
                     (self->mirror->type->compacts_out_of_order && settings_are_keyed(self));
     bool is_same = ours.count != 0 ? page_has_same(anchor, 0, &ours, 0) : may_lack;
     if (has_new_id) {

@@ -9,6 +9,8 @@ void known_ask(struct copy *self)
     attempt->state.known = attempt->known;
     attempt->state.takes_patches = copy_has_level_5(self);
     attempt->state.lacks_jobs = !site_takes_jobs(self->mirror->home);
+    attempt->state.copier =
+        (struct copier_view){.id = hash_bytes(uuid_span(&self->sight.id), 0), .end = self->next};
     if (attempt->has_sample) { /* it is compared with the whole set */
         attempt->state.known.removed = 0;
     }

@@ -128,6 +128,13 @@ int put_swept(struct copy *self)
     return result;
 }
 
+/* A work queue keeps moved messages until a request for its state says that the copy has them. */
+static bool source_may_keep(const struct copy *self)
+{
+    return self->mirror->type->has_pipelines && self->attempt.state.copier.end < self->next &&
+           stream_spec_view(buf_span(&self->attempt.info.spec)).retention != 0;
+}
+
 int put_state(struct copy *self, bool removes)
 {
     const struct attempt *attempt = &self->attempt;
@@ -156,7 +163,7 @@ int put_state(struct copy *self, bool removes)
                .timer_mark = buf_span(&state->timer_mark));
     result = result == 0 ? put_part(self, &part, attempt->state_sight.stamp_us) : result;
     /* A promotion waits for the next frozen state, or for ten still seconds. */
-    self->attempt.may_rest = is_whole && attempt->refused.size == 0 &&
+    self->attempt.may_rest = is_whole && attempt->refused.size == 0 && !source_may_keep(self) &&
                              (state->frozen == 0) == self->mirror->type->can_freeze;
     known_stored(self, removes && state->keep_from == 0); /* an error ends the attempt */
     return result;

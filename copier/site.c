@@ -140,7 +140,8 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
         VIEW_WRITE(&body, read_state, .stream = stream, .stream_id = id, .after = buf_span(&after),
                    .known_view = &ret_state->known, .takes_patches = ret_state->takes_patches,
                    .head_only = ret_state->head_only, .takes_jobs = !ret_state->lacks_jobs,
-                   .takes_queues = !ret_state->lacks_jobs);
+                   .takes_queues = !ret_state->lacks_jobs,
+                   .copier_view = ret_state->copier.end != 0 ? &ret_state->copier : NULL);
         int result = SITE_ASK(client, READ_STATE, &body);
         if (result != 0) {
             return result;

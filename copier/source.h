@@ -108,8 +108,9 @@ struct source_state {
     /* Optional: a number that changes when clients publish or consume, but not with what the system
      * does by itself. Otherwise each change of `end` or `groups` delays a promotion. */
     uint64_t motion;
-    /* Only Railgun. The engine sets these four, for ReadState; */
+    /* Only Railgun. The engine sets these five, for ReadState; */
     struct state_mark_view known;
+    struct copier_view copier;
     bool takes_patches, head_only, lacks_jobs;
     /* and these are as in SourceState. */
     struct state_mark_view mark;

@@ -47,6 +47,36 @@ struct ranges *dead_list_log_groups(const struct backup_group *group)
     return set;
 }
 
+/* Append those of `all` that have a copy. Returns as dead_list_cut. */
+static uint64_t keep_copied(struct view_list all, uint64_t log_group, uint64_t end, struct buf *out)
+{
+    uint64_t floor = UINT64_MAX;
+    VIEW_EACH (buried, letters, all) {
+        uint64_t copied = end - min_u64(end, letters.dlq_first);
+        if (letters.dlq_log_group == log_group && copied <= letters.last - letters.first) {
+            letters.last = letters.first + copied - 1;
+            floor = min_u64(floor, letters.last);
+        }
+        if (letters.first <= letters.last) {
+            size_t field = pb_begin(out, all.number);
+            buried_view_write(out, &letters);
+            pb_end(out, field);
+        }
+    }
+    return floor;
+}
+
+uint64_t dead_list_cut(struct backup_group *group, uint64_t log_group, uint64_t end)
+{
+    struct group_state_view list = list_of(group);
+    LOCAL_BUF(rest);
+    uint64_t floor = keep_copied(list.dead, log_group, end, &rest);
+    floor = min_u64(floor, keep_copied(list.reopened, log_group, end, &rest));
+    buf_reset(&group->dead_list);
+    VIEW_WRITE(&group->dead_list, copied_group, .part = buf_span(&rest));
+    return floor;
+}
+
 void dead_list_name_stream(struct backup_group *group, uint64_t log_group, struct span name)
 {
     VIEW_WRITE(&group->dead_list, copied_group,

@@ -11,6 +11,9 @@
 void dead_list_take(struct backup_group *group, struct span state);
 /* The log groups of the streams that have their records. The caller destroys the set. */
 struct ranges *dead_list_log_groups(const struct backup_group *group);
+/* Forget those whose copies are from `end` on in the stream with this log group. Returns the offset
+ * before the first one; UINT64_MAX: none. Call it before dead_list_name_stream. */
+uint64_t dead_list_cut(struct backup_group *group, uint64_t log_group, uint64_t end);
 /* Say which name the dead-letter stream with this log group has. */
 void dead_list_name_stream(struct backup_group *group, uint64_t log_group, struct span name);
 

@@ -3,10 +3,10 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/gateways/amqp_binding.h"
 #include "common/gateways/amqp_exchange.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
+#include "common/gateways/amqp_reach.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
@@ -27,50 +27,20 @@ static struct amqp_declared queue_of(const struct backup *backup, struct buf *pa
 
 /* --- saving --- */
 
-struct search {
-    struct hash *others; /* the encoded ListItems that are not chosen yet, by name */
-    const struct span **chosen;
-    size_t count;
-};
-
-static void choose(struct search *self, struct span exchange)
-{
-    LOCAL_BUF(native);
-    if (exchange.size != 0) {
-        amqp_name_encode(&native, exchange);
-        self->chosen[self->count] = hash_remove(self->others, buf_span(&native));
-        self->count += self->chosen[self->count] != NULL;
-    }
-}
-
-static void choose_sources(struct search *self, struct span bindings)
-{
-    LOCAL_BUF(room);
-    for (struct amqp_binding binding; amqp_binding_next(&bindings, &room, &binding);) {
-        choose(self, binding.source);
-    }
-}
-
-static void keep_related(struct backup *backup, struct view_list items)
+static void keep_related(struct backup *backup, struct span exchanges)
 {
     LOCAL_BUF(packed);
     LOCAL_BUF(room);
     struct amqp_declared queue = queue_of(backup, &packed, &room);
-    struct span *all = MEM_NEW_ARRAY(items.count + 1, struct span);
-    struct search search = {hash_new(), MEM_NEW_ARRAY(items.count + 1, const struct span *), 0};
-    for (struct span *each = all; view_next_bytes(&items, each); each++) {
-        (void) hash_put(search.others, list_item_view(*each).name, each); /* names are unique */
+    struct amqp_reach *related = amqp_reach_new(exchanges);
+    amqp_reach_add_exchange(related, amqp_queue_dead_exchange(&queue));
+    amqp_reach_add_queue(related, span_or_empty(backup->spec->bindings));
+    VIEW_EACH (list_item, item, list_ok_view(exchanges).items) {
+        if (amqp_reach_has(related, item.name)) {
+            pb_append_bytes(&backup->exchanges, LIST_OK__ITEMS, item.encoded);
+        }
     }
-    choose(&search, amqp_queue_dead_exchange(&queue));
-    choose_sources(&search, span_or_empty(backup->spec->bindings));
-    for (size_t i = 0; i < search.count; i++) {
-        struct list_item_view item = list_item_view(*search.chosen[i]);
-        pb_append_bytes(&backup->exchanges, LIST_OK__ITEMS, item.encoded);
-        choose_sources(&search, stream_spec_view(item.spec).bindings);
-    }
-    hash_destroy(&search.others);
-    mem_free((void *) search.chosen);
-    mem_free(all);
+    amqp_reach_destroy(&related);
 }
 
 static int take_listed(void *ud, const Railgun__ListItem *item)
@@ -104,7 +74,7 @@ int routing_save(struct ctl *ctl, struct backup *backup)
     }
     int result = namespaces_walk(ctl, &request, "list the exchanges", take_listed,
                                  is_relay ? &backup->exchanges : &listed);
-    keep_related(backup, list_ok_view(buf_span(&listed)).items);
+    keep_related(backup, buf_span(&listed));
     return result;
 }
 

@@ -292,6 +292,7 @@ int lost_records_send(struct ctl *ctl, struct span masters, struct recents *rece
     }
     backup->next_offset = next;
     stream->is_whole = next >= end;
+    stream->is_read = true;
     stream->missing = end > uploaded ? end - uploaded : 0;
     /* No group may continue behind the end. */
     for (size_t i = 0; i < backup->group_count; i++) {

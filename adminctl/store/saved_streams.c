@@ -135,6 +135,8 @@ static int read_stream(struct span bytes, struct lost_stream *stream)
     copy_list(&stream->outbox, state.outbox);
     copy_list(&stream->outbox, state.received);
     copy_list(&stream->outbox, state.rewinds);
+    copy_list(&stream->outbox, state.kept_runs);
+    VIEW_WRITE(&stream->outbox, stream_state, .kept = state.kept);
     if (backup_timers_of(backup).size != 0) {
         buf_set(&backup->timer_mark, state.timer_mark);
         buf_set(&stream->timers.state, bytes);

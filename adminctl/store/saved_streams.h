@@ -34,6 +34,7 @@ struct lost_timers {
     struct buf state;       /* its newest StreamState */
     uint64_t trimmed_below; /* if an older state is used: the first offset of the newest, */
     uint64_t known_below;   /* and the end of the older one */
+    uint64_t changes;       /* since the older one: each may have cost a run */
     uint64_t not_uploaded;  /* records of its stream, of which only the table knows */
     uint64_t waiting;       /* right after the restore, */
     bool is_counted;        /* if that is known */
@@ -50,9 +51,10 @@ struct lost_stream {
     uint64_t log_group;   /* in that cluster */
     struct backup backup; /* next_offset: the store has the records below it */
     uint64_t *group_ids;  /* of the groups in the state */
-    struct buf outbox;    /* the fields of its StreamState that are about outputs (rewind.h) */
+    struct buf outbox;    /* the fields of its StreamState that are about moves (saved_moves.h) */
     struct uuid sender;   /* its ID in the targets of its outputs */
     bool is_whole;        /* the store has its records up to the end of its state */
+    bool is_read;         /* its records in the store were found, so next_offset is exact */
     bool is_open;         /* it was restored before, and everybody can use it */
     uint64_t end;         /* where it ends in this cluster; 0: it does not exist here */
     uint64_t end_us;      /* no record that it gets from the store is later */

@@ -138,13 +138,19 @@ int lost_timers_fit(struct ctl *ctl, struct span masters, struct recents *recent
     }
     /* Otherwise, the report counts them with the stream. */
     table->timers.not_uploaded = stream->is_whole ? end - search.runs_end : 0;
+    struct view_list kept = search.newest.kept_runs;
+    struct span oldest;
+    if (view_next_bytes(&kept, &oldest) && txn_output_view(oldest).stored_from <= search.runs_end) {
+        return 0; /* the table has kept all runs that the stream lacks */
+    }
     recents_look_back(recents, &table->backup.stream_id, offer, &search);
     int result = lost_look_back(ctl, masters, recents, table, offer, &search);
     table->timers.lacks_runs = search.found.size == 0;
     if (result == 0 && search.found.size != 0) {
         struct stream_state_view older = stream_state_view(buf_span(&search.found));
         go_back(table, &search.newest, &older);
-        tell(&search, stream, search.newest.next_offset - older.next_offset);
+        table->timers.changes = search.newest.next_offset - older.next_offset;
+        tell(&search, stream, table->timers.changes);
     }
     buf_release(&search.found);
     return result;

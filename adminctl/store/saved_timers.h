@@ -1,5 +1,6 @@
 /* saved_timers: fits a table of timers to its stream. The two were uploaded at different moments,
- * so the store may lack runs of timers that the table's newest state calls fired. Then removals,
+ * so the store may lack runs of timers that the table's newest state calls fired. Usually that state
+ * has kept them (saved_moves.h). If they were too many, or release 0.5.0 has saved it, then removals,
  * mark and waiting runs come from the newest state whose runs it has, and those timers fire again.
  * The table keeps its newer records, so timers stay set, moved and cancelled. */
 #ifndef ADMINCTL_STORE_SAVED_TIMERS_H

@@ -223,6 +223,7 @@ static void fetch_ask(struct fetch *self, Railgun__Start__At at)
     struct rg_client *client = self->reader->link->client;
     struct read_view read = read_of(self->reader, self->end - self->next);
     read.start_view = &(struct start_view){.at = at, .offset = self->next};
+    read.for_copy = true;
     buf_reset(&self->call.body);
     read_view_write(&self->call.body, &read);
     self->asked_us = client_now_us();

@@ -7,9 +7,11 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/gateways/amqp_names.h"
 #include "common/run/log.h"
+#include "common/wire/catalog.view.h"
 
 #include "frontd/gateway/consumer.h"
 #include "frontd/rgp/frames.h"
@@ -26,6 +28,15 @@ enum {
     WARN_MS = 60000,
 };
 
+enum { MOVES_PER_ACK_MAX = 1000 };
+
+/* Letters from `first` on have copies in a stream, below `end`. */
+struct move {
+    uint64_t log_group;
+    uint64_t first;
+    uint64_t end;
+};
+
 struct relay {
     struct gateway_client gateway;
     struct relay_post *post;
@@ -35,8 +46,11 @@ struct relay {
     struct gateway_consumer consumer;
     struct gateway_call joining;
     struct gateway_call deleting;
+    struct gateway_call acking;
     unsigned deletions; /* that are open */
-    struct list unsent; /* struct letter */
+    unsigned open_acks;
+    struct hash64 *moves; /* struct move by log group, for the next Ack */
+    struct list unsent;   /* struct letter */
     struct list sent;
     struct credit_view credit; /* not granted yet */
     uint64_t progress_ms;
@@ -71,6 +85,20 @@ static void warn(struct relay *self, const struct amqp_sending *sending)
                  STR_ESCAPE(128, sending->exchange), STR_ESCAPE(128, sending->message.key),
                  sending->error != 0 ? err_name(sending->error) : "NO_ROUTE");
     }
+}
+
+static void on_copy(void *ud, struct amqp_sending *sending, uint64_t log_group, uint64_t offset)
+{
+    struct relay *self = ud;
+    const struct letter *letter = (const struct letter *) sending;
+    struct move *move = hash64_get(self->moves, log_group);
+    if (move == NULL) {
+        move = MEM_NEW(struct move);
+        *move = (struct move){log_group, letter->offset, offset + 1};
+        (void) hash64_put(self->moves, log_group, move); /* the key is new */
+    }
+    move->first = min_u64(move->first, letter->offset);
+    move->end = max_u64(move->end, offset + 1);
 }
 
 static void on_outcome(void *ud, struct amqp_sending *sending, enum amqp_outcome outcome)
@@ -128,11 +156,47 @@ static bool send_letter(struct relay *self)
     return true;
 }
 
+/* logd keeps the letters until the object store has their copies, so it must know where those are
+ * before it gets the letters' verdicts. */
+static void put_moves(struct relay *self)
+{
+    const struct catalog *catalog = self->gateway.frontd->catalog;
+    struct buf *ack = &self->consumer.verdicts.ack;
+    LOCAL_BUF(part);
+    unsigned count = 0;
+    HASH64_EACH (const struct move, move, self->moves) {
+        const struct catalog_stream *stream = catalog_find_log_group(catalog, move->log_group);
+        if (stream == NULL || stream_spec_view(stream->spec).transient) {
+            continue; /* no restore brings it back */
+        }
+        VIEW_WRITE(&part, ack,
+                   WITH_MESSAGE(moved, moved, .log_group = move->log_group,
+                                .stream_id = catalog_stream_view(stream->message).stream_id,
+                                .revision = catalog_revision(catalog), .first = move->first,
+                                .end = move->end));
+        if (++count % MOVES_PER_ACK_MAX == 0) {
+            VIEW_WRITE(&part, ack, .sync = true);
+            /* it needs no note */
+            (void) gateway_ask(&self->acking, self->consumer.channel, 0, BODY(ACK),
+                               buf_span(&part));
+            self->open_acks++;
+            buf_reset(&part);
+        }
+    }
+    buf_append(ack, buf_span(&part));
+    hash64_destroy_all(&self->moves);
+    self->moves = hash64_new();
+}
+
 static void report(struct relay *self)
 {
     LOCAL_BUF(body);
-    if (gateway_consumer_has_acks(&self->consumer)) {
-        (void) gateway_consumer_ack(&self->consumer, NULL); /* returns NULL */
+    /* Only an Ack that awaits its answer is repeated at a new leader together with its moves. */
+    if (gateway_consumer_has_acks(&self->consumer) &&
+        (self->open_acks == 0 || self->leaves_by_ms != 0)) {
+        put_moves(self);
+        self->open_acks++;
+        (void) gateway_consumer_ack(&self->consumer, &self->acking); /* it needs no note */
     }
     if (self->is_member && self->credit.messages != 0) {
         credit_view_write(&body, &self->credit);
@@ -211,6 +275,18 @@ static void on_joined(struct gateway_call *call, void *note, const struct gatewa
     }
 }
 
+static void on_acked(struct gateway_call *call, void *note, const struct gateway_answer *answer)
+{
+    struct relay *self = (struct relay *) call->client;
+    (void) note;
+    self->open_acks--;
+    if (answer->error != 0 &&
+        answer->error != ERR_STORAGE_FULL) { /* then logd still logs it later */
+        leave(self);
+    }
+    gateway_wake(&self->gateway);
+}
+
 static void on_deleted(struct gateway_call *call, void *note, const struct gateway_answer *answer)
 {
     (void) note, (void) answer; /* if the exchange stays unbound, it is found again */
@@ -224,6 +300,8 @@ static void relay_closed(void *ud)
     self->post->relay = NULL;
     gateway_call_end(&self->joining);
     gateway_call_end(&self->deleting);
+    gateway_call_end(&self->acking);
+    hash64_destroy_all(&self->moves);
     amqp_sender_destroy(&self->sender);
     gateway_consumers_release(&self->consumers);
     LIST_POP_EACH (struct letter, letter, &self->unsent, link) {
@@ -274,7 +352,8 @@ static void join(struct relay *self, const struct catalog_stream *stream)
 
 void relay_open(struct relay_post *post, const struct catalog_stream *stream)
 {
-    static const struct amqp_sender_events events = {.on_outcome = on_outcome, .wants = wants};
+    static const struct amqp_sender_events events = {
+        .on_outcome = on_outcome, .on_copy = on_copy, .wants = wants};
     static const struct gateway_protocol protocol = {
         .outlet = {GATEWAY_OUTLET("railgun"), .checks_limits = true},
         .conn = {relay_input, .on_closed = relay_closed},
@@ -291,6 +370,8 @@ void relay_open(struct relay_post *post, const struct catalog_stream *stream)
     gateway_begin(&self->gateway, session, &protocol);
     gateway_call_begin(&self->joining, &self->gateway, on_joined);
     gateway_call_begin(&self->deleting, &self->gateway, on_deleted);
+    gateway_call_begin(&self->acking, &self->gateway, on_acked);
+    self->moves = hash64_new();
     list_init(&self->unsent);
     list_init(&self->sent);
     self->gateway.is_waiting = true;

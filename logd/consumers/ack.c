@@ -1,5 +1,6 @@
 /* consumers_ack: acknowledgements, nacks and requests to keep messages, from a consumer. */
 
+#include "common/gateways/amqp_names.h"
 #include "common/wire/hot.h"
 #include "logd/consumers/body.h"
 #include "logd/group/counts.h"
@@ -181,6 +182,18 @@ static void counts_take(struct member *member, const struct ack_view *ack)
     }
 }
 
+/* AMQP's relay has stored these messages in their queues. */
+static void note_relayed(struct groups *self, const struct member *member,
+                         const struct ack_view *ack)
+{
+    VIEW_EACH (offset_range, range, ack->ranges) {
+        keep_note_inputs(self->stream, range.first, range.last);
+    }
+    VIEW_EACH (moved, moved, ack->moved) {
+        keep_note_arrival(self->stream, group_replicated(member->hosted->group)->id, &moved);
+    }
+}
+
 void member_handle_ack(struct member *member, struct bus_message *message)
 {
     struct groups *self = member->groups;
@@ -212,6 +225,9 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     uint64_t acked = member->share.acked;
     groups_tick(self, member->hosted);
     ack_results_reset(&self->results);
+    if (ack.sync && span_is(stream_name(self->stream), AMQP_RELAY_STREAM)) {
+        note_relayed(self, member, &ack);
+    }
     ack_walk(self, member, &ack, message->is_request);
     if (member_has_rule(member, RULE_NUMBERS_DELIVERIES)) {
         counts_take(member, &ack);

@@ -24,6 +24,7 @@ struct move {
     uint64_t log_group;
     uint64_t group_id;
     uint64_t dlq_log_group; /* the log group of the dead-letter stream */
+    struct uuid dlq_id;
     uint32_t count;
     uint64_t offsets[MOVE_RECORDS_MAX];
 };
@@ -38,6 +39,11 @@ static bool dlq_exists(const struct forward_target *dlq)
 static uint64_t dlq_log_group(const struct forward_target *dlq)
 {
     return dlq->here != NULL ? dlq->here->log_group : dlq->away->log_group;
+}
+
+static struct uuid dlq_id(const struct forward_target *dlq)
+{
+    return dlq->here != NULL ? dlq->here->id : dlq->away->id;
 }
 
 static struct forward_target dlq_find(struct groups *groups, struct hosted *hosted)
@@ -377,6 +383,10 @@ static void moved_tell(struct groups *groups, struct hosted *hosted, uint64_t fi
 static void move_note(struct groups *groups, struct hosted *hosted, const struct move *move,
                       const uint64_t *dlq_offsets)
 {
+    struct moved_view arrival = {.log_group = move->dlq_log_group,
+                                 .stream_id = uuid_span(&move->dlq_id),
+                                 .revision = move->logd->catalog_progress.revision,
+                                 .first = move->offsets[0]};
     for (uint32_t i = 0; i < move->count;) {
         uint32_t run = 1;
         while (i + run < move->count && move->offsets[i + run] == move->offsets[i] + run &&
@@ -387,8 +397,11 @@ static void move_note(struct groups *groups, struct hosted *hosted, const struct
         moved_tell(groups, hosted, first, first + run - 1);
         group_note_moved(hosted->group, first, first + run - 1, dlq_offsets[i],
                          move->dlq_log_group);
+        keep_note_inputs(groups->stream, first, first + run - 1);
+        arrival.end = max_u64(arrival.end, dlq_offsets[i] + run);
         i += run;
     }
+    keep_note_arrival(groups->stream, move->group_id, &arrival);
     hosted->progress.noted = move->offsets[0];
 }
 
@@ -449,6 +462,7 @@ static bool move_begin(struct groups *groups, struct hosted *hosted, struct forw
     move->logd = groups->stream->logd;
     move->log_group = groups->stream->log_group;
     move->dlq_log_group = dlq_log_group(&dlq);
+    move->dlq_id = dlq_id(&dlq);
     move->group_id = group_replicated(hosted->group)->id;
     load_batch(&loading);
     bool is_waiting = loading.is_waiting && move->count == 0 && hosted->progress.noted == 0;

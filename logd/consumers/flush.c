@@ -5,6 +5,7 @@
 #include "logd/consumers/body.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/stream/keep.h"
 #include "logd/stream/read_index.h"
 
 /* --- sync acknowledgements --- */
@@ -141,6 +142,10 @@ static void memory_groups_apply(struct groups *self)
 static int acks_propose(struct groups *self)
 {
     memory_groups_apply(self);
+    int marks_error = keep_log_arrivals(self->stream);
+    if (marks_error != 0) {
+        return marks_error;
+    }
     while (!list_is_empty(&self->changed)) {
         uint64_t index;
         acks_build(self, &self->meta);

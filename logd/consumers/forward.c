@@ -111,6 +111,13 @@ static void on_reply(void *ud, enum bus_outcome outcome, const struct bus_messag
     flight_free(ud);
 }
 
+static uint64_t uploaded_end(const struct stream *stream)
+{
+    return stream->logd->lacks_store || stream->spec.transient
+               ? UINT64_MAX
+               : max_u64(stream->shipped.end, stream->ship.recent_end);
+}
+
 static void on_stored(void *ud, int error, const uint64_t *offsets, uint32_t count)
 {
     struct flight *self = ud;
@@ -120,8 +127,7 @@ static void on_stored(void *ud, int error, const uint64_t *offsets, uint32_t cou
     if (error == 0 && self->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) {
         VIEW_WRITE(&meta, forward_ok,
                    WITH(received, received_index(&stream->received, &self->sender)),
-                   WITH(next_offset, stream->next_offset),
-                   WITH(uploaded, max_u64(stream->shipped.end, stream->ship.recent_end)));
+                   WITH(next_offset, stream->next_offset), WITH(uploaded, uploaded_end(stream)));
     } else if (error == 0) {
         body.owner = payload_new(count * sizeof(*offsets));
         error = body.owner == NULL ? ERR_NO_MEMORY : 0;
@@ -179,6 +185,13 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
         return;
     }
     error = error == 0 ? forward_check(stream, forward.stream_id) : error;
+    if (error == 0 && forward.hurries) {
+        stream->ship.is_awaited = true;
+    }
+    if (error == 0 && forward.last == 0 && batch->bytes.size == 0) { /* it only asks */
+        on_stored(self, 0, NULL, 0);
+        return;
+    }
     if (error == 0 && (forward.first == 0 || forward.first > forwarded.index ||
                        uuid_from_bytes(forward.sender, &self->sender) != 0)) {
         error = ERR_BAD_REQUEST;

@@ -3,8 +3,10 @@
 
 #include "common/base/name.h"
 #include "common/base/rand.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/gateway_state.h"
 #include "common/wire/mirror.h"
+#include "common/wire/series.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/source_group.h"
@@ -196,6 +198,18 @@ static int append_part(struct reading *self)
     return result;
 }
 
+/* Is it AMQP's relay, or a queue with a dead-letter exchange? */
+static bool moves_messages(const struct groups *self)
+{
+    bool moves = span_is(stream_name(self->stream), AMQP_RELAY_STREAM);
+    struct known_group *all = groups_known(self);
+    for (const struct known_group *group = all; group->id != 0; group++) {
+        moves |= span_is(group_limits_dlq_stream(group->spec), AMQP_RELAY_STREAM);
+    }
+    mem_free(all);
+    return moves;
+}
+
 /* These two append the fields of a ReadStateOk. They return 0 or an error. */
 static int answer_state(struct groups *groups, const struct read_state_view *ask, struct buf *out)
 {
@@ -217,6 +231,12 @@ static int answer_state(struct groups *groups, const struct read_state_view *ask
     VIEW_WRITE(&state, source_state, .end_offset = stream->next_offset,
                .first_offset = stream->first_offset,
                .timer_mark = buf_span(&stream->removal.timer_mark));
+    struct copier_view copier = copier_view(ask->copier);
+    if (copier.end < SERIES_LIST) {
+        keep_note_copier(stream, &copier);
+    } else if (ask->head_only && moves_messages(groups)) {
+        keep_answer_backup(stream, &copier, ask->runs_from, SOURCE_PART_BYTES, &state);
+    }
     if (ask->head_only && stream->spec.is_timers) {
         append_runs(stream, ask, &state);
     } else if (ask->head_only && !ask->has_known) { /* only copiers send `known` */

@@ -48,6 +48,7 @@ struct reader {
     bool is_from_time;
     bool is_from_first;
     bool takes_skips;
+    bool is_for_copy;     /* it also gets the records that are kept for copies */
     bool is_relative;     /* the request has named no offset */
     bool is_from_end;     /* its offset was counted from the end of the stream */
     bool may_wait;        /* at the end of the stream */
@@ -220,9 +221,7 @@ static bool has_gaps(const struct reader *reader)
             run.first - reader->offset < reader->records_max);
 }
 
-/* Answer with records from reader->offset on. There must be some. Returns false if nothing was
- * answered: the object store has to send them first, or none of them is wanted. */
-static bool read_answer(struct reader *reader)
+static bool read_answer_visible(struct reader *reader)
 {
     struct stream *stream = reader->stream;
     uint64_t corrupt_last = 0;
@@ -267,6 +266,17 @@ static bool read_answer(struct reader *reader)
         answer_error(stream->logd, reader->ticket, &answer);
     }
     return true;
+}
+
+/* Answer with records from reader->offset on. There must be some. Returns false if nothing was
+ * answered: the object store has to send them first, or none of them is wanted. */
+static bool read_answer(struct reader *reader)
+{
+    struct keep *keep = &reader->stream->removal.keep;
+    keep->is_shown = reader->is_for_copy && keep->kept.total != 0;
+    bool has_answered = read_answer_visible(reader);
+    keep->is_shown = false;
+    return has_answered;
 }
 
 /* --- waiting --- */
@@ -584,6 +594,7 @@ void readers_handle(const struct request *request)
     reader.fetcher = start.at == RAILGUN__START__AT__AT_OFFSET ? read->fetcher : 0;
     reader.asked_offset = reader.offset;
     reader.takes_skips = read->takes_skips;
+    reader.is_for_copy = read->for_copy && !search_is_set(&reader.search);
     reader.may_wait = reader.wait_ms != 0 && !logd->draining && !read->count_matches;
     reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);
     if (read->sought_keys.count != 0) {

@@ -3,6 +3,7 @@
 #include "logd/records/outbox.h"
 
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/ranges.h"
@@ -22,12 +23,7 @@ void outbox_init(struct outbox *self, uint64_t *node_bytes)
 
 struct outbox_target *outbox_find(const struct outbox *self, uint64_t log_group)
 {
-    LIST_EACH (struct outbox_target, target, &self->targets, node) {
-        if (target->log_group == log_group) {
-            return target;
-        }
-    }
-    return NULL;
+    return self->index != NULL ? hash64_get(self->index, log_group) : NULL;
 }
 
 static struct outbox_output *output_at(const struct outbox_target *target, struct list *node)
@@ -66,6 +62,53 @@ uint64_t outbox_share_bytes(const struct outbox_target *target, uint64_t group_i
     return share != NULL ? share->bytes : 0;
 }
 
+uint64_t outbox_needed_from(const struct outbox *self)
+{
+    uint64_t lowest = UINT64_MAX;
+    LIST_EACH (const struct outbox_target, target, &self->targets, node) {
+        for (size_t i = 0; i < target->share_count; i++) {
+            for (unsigned k = 0; k < target->shares[i].rewind_count; k++) {
+                lowest = min_u64(lowest, target->shares[i].rewinds[k].floor + 1);
+            }
+        }
+        LIST_EACH (const struct outbox_output, output, &target->outputs, node) {
+            lowest = output->group_id != 0 ? min_u64(lowest, output->first) : lowest;
+        }
+    }
+    return lowest;
+}
+
+uint64_t outbox_awaited_end(const struct outbox_target *target)
+{
+    const struct outbox_output *run = LIST_PEEK(&target->kept, struct outbox_output, node);
+    uint64_t end = run != NULL ? run->stored_end : UINT64_MAX;
+    for (size_t i = 0; i < target->share_count; i++) {
+        if (target->shares[i].rewind_count != 0) {
+            end = min_u64(end, target->shares[i].rewinds[0].next_offset);
+        }
+    }
+    return end;
+}
+
+uint64_t outbox_copied_below(const struct outbox *self)
+{
+    uint64_t end = UINT64_MAX;
+    for (unsigned i = 0; i < self->copier_count; i++) {
+        end = min_u64(end, self->copiers[i].end);
+    }
+    return end;
+}
+
+const struct outbox_copier *outbox_find_copier(const struct outbox *self, uint64_t id)
+{
+    for (unsigned i = 0; i < self->copier_count; i++) {
+        if (self->copiers[i].id == id) {
+            return &self->copiers[i];
+        }
+    }
+    return NULL;
+}
+
 /* --- adding and removing --- */
 
 /* Returns NULL if `id` is no stream ID. */
@@ -82,7 +125,10 @@ static struct outbox_target *target_get(struct outbox *self, uint64_t log_group,
         target->log_group = log_group;
         target->id = uuid;
         list_init(&target->outputs);
+        list_init(&target->kept);
         list_push_back(&self->targets, &target->node);
+        self->index = self->index != NULL ? self->index : hash64_new();
+        (void) hash64_put(self->index, log_group, target); /* the key is new */
     }
     target->revision = max_u64(target->revision, revision);
     return target;
@@ -122,6 +168,32 @@ static struct slice batch_keep(struct payload *owner, struct span batch)
     return (struct slice){own, payload_span(own)};
 }
 
+static uint64_t memory_of(const struct outbox_output *output)
+{
+    return output->batch.bytes.size + OUTPUT_OVERHEAD_BYTES;
+}
+
+static void kept_add(struct outbox *self, struct outbox_target *target, struct outbox_output run)
+{
+    struct outbox_output *own = mem_copy(&run, sizeof(run));
+    list_push_back(&target->kept, &own->node);
+    self->kept_bytes += memory_of(own);
+}
+
+/* Drop the runs that are uploaded, and those that exceed the limit. */
+static void kept_drop(struct outbox *self, struct outbox_target *target, uint64_t uploaded)
+{
+    LIST_EACH (struct outbox_output, run, &target->kept, node) {
+        if (run->stored_end > uploaded && self->kept_bytes <= OUTBOX_KEPT_BYTES_MAX) {
+            break;
+        }
+        self->kept_bytes -= memory_of(run);
+        list_remove(&run->node);
+        slice_release(&run->batch);
+        mem_free(run);
+    }
+}
+
 /* `item` is a TxnOutput, in `owner` if that is not NULL. `output` has what the item may lack. */
 static int output_add(struct outbox *self, struct payload *owner, struct span item,
                       struct outbox_output output, uint64_t revision)
@@ -147,22 +219,21 @@ static int output_add(struct outbox *self, struct payload *owner, struct span it
     *own = output;
     own->batch = batch_keep(owner, view.batch);
     list_push_back(&target->outputs, &own->node);
-    count_bytes(self, target, own->group_id, view.batch.size + OUTPUT_OVERHEAD_BYTES);
+    count_bytes(self, target, own->group_id, memory_of(own));
     return 0;
 }
 
 static void output_remove(struct outbox *self, struct outbox_target *target,
                           struct outbox_output *output)
 {
-    count_bytes(self, target, output->group_id,
-                0 - (uint64_t) (output->batch.bytes.size + OUTPUT_OVERHEAD_BYTES));
+    count_bytes(self, target, output->group_id, 0 - memory_of(output));
     list_remove(&output->node);
     slice_release(&output->batch);
     mem_free(output);
 }
 
 /* Remove the shares that say nothing, and the target if nothing is left. */
-static void target_prune(struct outbox_target *target)
+static void target_prune(struct outbox *self, struct outbox_target *target)
 {
     size_t kept = 0;
     for (size_t i = 0; i < target->share_count; i++) {
@@ -171,7 +242,8 @@ static void target_prune(struct outbox_target *target)
         }
     }
     target->share_count = kept;
-    if (kept == 0 && list_is_empty(&target->outputs)) {
+    if (kept == 0 && list_is_empty(&target->outputs) && list_is_empty(&target->kept)) {
+        (void) hash64_remove(self->index, target->log_group); /* returns the target */
         list_remove(&target->node);
         mem_free(target->shares);
         mem_free(target);
@@ -184,10 +256,13 @@ void outbox_clear(struct outbox *self)
         LIST_EACH (struct outbox_output, output, &target->outputs, node) {
             output_remove(self, target, output);
         }
+        kept_drop(self, target, UINT64_MAX);
         target->share_count = 0;
-        target_prune(target);
+        target_prune(self, target);
     }
     self->dropped = 0;
+    self->copier_count = 0;
+    hash64_destroy(&self->index);
     ranges_destroy(&self->fed);
 }
 
@@ -233,8 +308,9 @@ static void rewinds_drop(struct outbox_share *share, uint64_t uploaded)
     }
 }
 
+/* `fed_end`: the target's end after the outputs before these. */
 static void target_apply(struct outbox *self, struct outbox_target *target,
-                         const struct outbox_stored *stored)
+                         const struct outbox_stored *stored, uint64_t fed_end)
 {
     struct outbox_output *output;
     uint64_t uploaded = stored->is_removed ? UINT64_MAX : stored->uploaded;
@@ -246,10 +322,19 @@ static void target_apply(struct outbox *self, struct outbox_target *target,
             rewind_add(share_get(target, output->group_id),
                        (struct outbox_rewind){output->floor, stored->next_offset});
         }
+        if (stored->keeps && stored->next_offset > uploaded) {
+            kept_add(self, target,
+                     (struct outbox_output){.index = output->index,
+                                            .stored_from = fed_end,
+                                            .stored_end = stored->next_offset,
+                                            .count = output->count,
+                                            .batch = slice_ref(&output->batch)});
+        }
         self->dropped += stored->is_removed ? output->count : 0;
         output_remove(self, target, output);
     }
-    target_prune(target);
+    kept_drop(self, target, uploaded);
+    target_prune(self, target);
 }
 
 static void fed_raise(struct outbox *self, uint64_t log_group, uint64_t end)
@@ -265,6 +350,42 @@ static void fed_raise(struct outbox *self, uint64_t log_group, uint64_t end)
     }
 }
 
+static uint64_t fed_end_of(const struct outbox *self, uint64_t log_group)
+{
+    struct range known;
+    return self->fed != NULL && ranges_find(self->fed, log_group, &known) ? known.value : 0;
+}
+
+/* `item` is a Rewind. */
+static int mark_add(struct outbox *self, struct span item)
+{
+    struct rewind_view view = rewind_view(item);
+    struct outbox_target *target = target_get(self, view.log_group, view.stream_id, view.revision);
+    if (target == NULL) {
+        return ERR_BAD_FORMAT;
+    }
+    rewind_add(share_get(target, view.group_id),
+               (struct outbox_rewind){view.floor, view.next_offset});
+    return 0;
+}
+
+/* The one that has advanced last goes last. */
+static void copier_set(struct outbox *self, const struct copier_view *copier)
+{
+    bool lacks_room = self->copier_count == OUTBOX_COPIERS_MAX && copier->end != 0 &&
+                      outbox_find_copier(self, copier->id) == NULL;
+    unsigned kept = 0;
+    for (unsigned i = lacks_room; i < self->copier_count; i++) {
+        if (self->copiers[i].id != copier->id) {
+            self->copiers[kept++] = self->copiers[i];
+        }
+    }
+    if (copier->end != 0) {
+        self->copiers[kept++] = (struct outbox_copier){copier->id, copier->end};
+    }
+    self->copier_count = kept;
+}
+
 void outbox_apply_forwarded(struct outbox *self, struct span entry)
 {
     struct entry_acks_view view = entry_acks_view(entry);
@@ -274,17 +395,25 @@ void outbox_apply_forwarded(struct outbox *self, struct span entry)
             fed_raise(self, letters.dlq_log_group, letters.dlq_first != 0 ? end : 0);
         }
     }
+    VIEW_EACH (rewind, mark, view.moved) {
+        (void) mark_add(self, mark.encoded); /* one without a target says nothing */
+    }
+    VIEW_EACH (copier, copier, view.copiers) {
+        copier_set(self, &copier);
+    }
     VIEW_EACH (forwarded, item, view.forwarded) {
+        uint64_t fed_end = fed_end_of(self, item.log_group);
         fed_raise(self, item.log_group, item.next_offset);
         struct outbox_stored stored = {
             .index = item.index,
             .next_offset = item.next_offset,
             .uploaded = item.uploaded,
             .is_removed = item.is_removed,
+            .keeps = item.keeps,
         };
         struct outbox_target *target = outbox_find(self, item.log_group);
         if (target != NULL) {
-            target_apply(self, target, &stored);
+            target_apply(self, target, &stored, fed_end);
         }
     }
 }
@@ -300,7 +429,7 @@ void outbox_forget_group(struct outbox *self, uint64_t group_id)
             output->group_id = output->group_id == group_id ? 0 : output->group_id;
         }
         *share = (struct outbox_share){0};
-        target_prune(target);
+        target_prune(self, target);
     }
 }
 
@@ -324,8 +453,8 @@ void outbox_append_stored(const struct outbox_target *target, const struct outbo
                WITH_MESSAGE(forwarded, forwarded, WITH(log_group, target->log_group),
                             WITH(stream_id, uuid_span(&target->id)), WITH(index, stored->index),
                             WITH(next_offset, stored->next_offset),
-                            WITH(uploaded, stored->uploaded),
-                            WITH(is_removed, stored->is_removed)));
+                            WITH(uploaded, stored->uploaded), WITH(is_removed, stored->is_removed),
+                            .keeps = stored->keeps));
 }
 
 /* --- saving --- */
@@ -333,12 +462,14 @@ void outbox_append_stored(const struct outbox_target *target, const struct outbo
 static void write_output(const struct outbox_target *target, const struct outbox_output *output,
                          bool has_batch, struct buf *out)
 {
-    size_t item = pb_begin(out, STREAM_STATE__OUTBOX);
+    size_t item =
+        pb_begin(out, output->stored_end != 0 ? STREAM_STATE__KEPT_RUNS : STREAM_STATE__OUTBOX);
     VIEW_WRITE(out, txn_output, WITH(log_group, target->log_group),
                WITH(stream_id, uuid_span(&target->id)), WITH(count, output->count),
                WITH(index, output->index), WITH(revision, target->revision),
                WITH(group_id, output->group_id), WITH(floor, output->floor),
-               WITH(first, output->first), WITH(last, output->last));
+               WITH(first, output->first), WITH(last, output->last),
+               .stored_from = output->stored_from, .stored_end = output->stored_end);
     if (has_batch) {
         pb_append_bytes(out, TXN_OUTPUT__BATCH, output->batch.bytes);
     }
@@ -382,6 +513,9 @@ void outbox_write(const struct outbox *self, bool has_batches, struct buf *out)
                 write_lowest(target, target->shares[i].group_id, out);
             }
         }
+        LIST_EACH (const struct outbox_output, run, &target->kept, node) {
+            write_output(target, run, true, out);
+        }
         for (const struct outbox_output *output = outbox_after(target, 0);
              has_batches && output != NULL; output = outbox_next(target, output)) {
             write_output(target, output, true, out);
@@ -393,18 +527,30 @@ void outbox_write(const struct outbox *self, bool has_batches, struct buf *out)
                        WITH_MESSAGE(fed, forwarded, .log_group = at, .next_offset = run.value));
         }
     }
+    for (unsigned i = 0; i < self->copier_count; i++) {
+        VIEW_WRITE(
+            out, stream_state,
+            WITH_MESSAGE(copiers, copier, .id = self->copiers[i].id, .end = self->copiers[i].end));
+    }
     VIEW_WRITE(out, stream_state, .outputs_dropped = self->dropped);
 }
 
-static int read_rewind(struct outbox *self, struct span item)
+static int read_kept(struct outbox *self, struct span item)
 {
-    struct rewind_view view = rewind_view(item);
-    struct outbox_target *target = target_get(self, view.log_group, view.stream_id, view.revision);
+    struct txn_output_view view = txn_output_view(item);
+    struct outbox_target *target =
+        view.batch.size != 0 && view.stored_end != 0
+            ? target_get(self, view.log_group, view.stream_id, view.revision)
+            : NULL;
     if (target == NULL) {
         return ERR_BAD_FORMAT;
     }
-    rewind_add(share_get(target, view.group_id),
-               (struct outbox_rewind){view.floor, view.next_offset});
+    kept_add(self, target,
+             (struct outbox_output){.index = view.index,
+                                    .stored_from = view.stored_from,
+                                    .stored_end = view.stored_end,
+                                    .count = view.count,
+                                    .batch = batch_keep(NULL, view.batch)});
     return 0;
 }
 
@@ -418,8 +564,13 @@ int outbox_read(struct outbox *self, struct span state)
         if (error == 0 && item.list == &view.outbox) {
             error = output_add(self, NULL, item.bytes, (struct outbox_output){0}, 0);
         } else if (error == 0 && item.list == &view.rewinds) {
-            error = read_rewind(self, item.bytes);
+            error = mark_add(self, item.bytes);
+        } else if (error == 0 && item.list == &view.kept_runs) {
+            error = read_kept(self, item.bytes);
         }
+    }
+    VIEW_EACH (copier, copier, stream_state_view(state).copiers) {
+        copier_set(self, &copier);
     }
     VIEW_EACH (forwarded, item, stream_state_view(state).fed) {
         fed_raise(self, item.log_group, item.next_offset);

@@ -1,8 +1,9 @@
 /* outbox: the outputs of a stream's transactions, until its log says that their targets have them.
  * Part of the replicated state: it changes only when entries are applied. Pure.
  *
- * It also remembers which inputs led to the newest records of each target. A restore needs that if
- * these records were not uploaded (common/wire/rewind.h). */
+ * It also remembers what the stream's copies still need, for all that it has moved to other streams
+ * (logd/stream/keep.h): which inputs led to the records that each target has not uploaded
+ * (common/wire/rewind.h), such runs of timers, and where the copies of mirrors end. */
 #ifndef LOGD_RECORDS_OUTBOX_H
 #define LOGD_RECORDS_OUTBOX_H
 
@@ -20,6 +21,8 @@ struct outbox_output {
     uint64_t floor;    /* of the group, before the transaction */
     uint64_t first;    /* the lowest and the highest input */
     uint64_t last;
+    uint64_t stored_from; /* of a kept run: the target has it between these two offsets */
+    uint64_t stored_end;
     uint32_t count;
     struct slice batch;
 };
@@ -41,6 +44,7 @@ struct outbox_stored {
     uint64_t next_offset;
     uint64_t uploaded;
     bool is_removed;
+    bool keeps;
 };
 
 /* In the leader's memory only. */
@@ -51,6 +55,7 @@ struct outbox_progress {
     struct retry retry;
     int error; /* of the last try */
     uint64_t failing_since_ms;
+    uint64_t asked_ms; /* how far the target is uploaded */
 };
 
 struct outbox_target {
@@ -60,20 +65,34 @@ struct outbox_target {
     uint64_t revision;   /* the catalogue had the target at this revision */
     struct list outputs; /* oldest first */
     uint64_t bytes;      /* their memory */
+    struct list kept;    /* runs that it has stored, but not uploaded; oldest first */
     struct outbox_share *shares;
     size_t share_count;
     struct outbox_progress progress;
 };
 
-enum { OUTBOX_FED_MAX = 256 }; /* `fed` takes no more streams */
+struct outbox_copier {
+    uint64_t id;
+    uint64_t end;
+};
+
+enum {
+    OUTBOX_FED_MAX = 256,   /* `fed` takes no more streams */
+    OUTBOX_COPIERS_MAX = 4, /* another one replaces the one that has advanced least lately */
+    OUTBOX_KEPT_BYTES_MAX = 16 << 20, /* newer runs replace the oldest */
+};
 
 struct outbox {
     struct list targets;
-    uint64_t bytes;
+    struct hash64 *index; /* the targets by log group; NULL: there has been none */
+    uint64_t bytes;       /* of the outputs that wait */
+    uint64_t kept_bytes;
     uint64_t *node_bytes; /* of all outboxes */
     uint64_t dropped;     /* records whose targets were removed */
     /* By log group: the offset after the newest output or dead letter there. NULL: none. */
     struct ranges *fed;
+    struct outbox_copier copiers[OUTBOX_COPIERS_MAX];
+    unsigned copier_count;
 };
 
 void outbox_init(struct outbox *self, uint64_t *node_bytes);
@@ -81,7 +100,7 @@ void outbox_clear(struct outbox *self);
 
 /* Apply the outputs of an EntryTxn. Returns 0 or ERR_BAD_FORMAT. */
 int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *entry);
-/* Apply `forwarded` of an EntryAcks, and note where its dead letters went. */
+/* Apply `forwarded`, `moved` and `copiers` of an EntryAcks, and note where its dead letters went. */
 void outbox_apply_forwarded(struct outbox *self, struct span entry);
 /* The group was deleted. Its outputs stay. */
 void outbox_forget_group(struct outbox *self, uint64_t group_id);
@@ -94,6 +113,15 @@ struct outbox_output *outbox_next(const struct outbox_target *target,
                                   const struct outbox_output *output);
 /* The memory of this group's outputs for the target. */
 uint64_t outbox_share_bytes(const struct outbox_target *target, uint64_t group_id);
+
+/* The lowest input that a restore may need again; UINT64_MAX: none. */
+uint64_t outbox_needed_from(const struct outbox *self);
+/* Something is released when the target is uploaded below this offset; UINT64_MAX: nothing waits
+ * for that. */
+uint64_t outbox_awaited_end(const struct outbox_target *target);
+/* The copies of all mirrors have the records below this offset; UINT64_MAX: there are none. */
+uint64_t outbox_copied_below(const struct outbox *self);
+const struct outbox_copier *outbox_find_copier(const struct outbox *self, uint64_t id);
 
 /* The target has answered a batch that ended with the entry `last`. Returns what to log. */
 struct outbox_stored outbox_read_answer(struct span forward_ok, uint64_t last);

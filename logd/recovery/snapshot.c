@@ -36,13 +36,16 @@ static int snapshot_put_short_group(void *ud, uint64_t group_id, bool dropped, s
     return snapshot_put_group(ud, group_id, dropped, buf_span(&shortest));
 }
 
-static void make(struct snapshot *self, struct stream *stream, bool has_outputs,
+static void make(struct snapshot *self, struct stream *stream, bool is_for_store,
                  groups_save_fn *put_group)
 {
     buf_reset(&self->content);
     size_t state = pb_begin(&self->content, STATE_CONTENT__STREAM);
     database_encode_stream(stream, &self->content);
-    outbox_write(&stream->outbox, has_outputs, &self->content);
+    outbox_write(&stream->outbox, !is_for_store || snapshot_stores_outputs(stream), &self->content);
+    if (is_for_store) {
+        keep_save(stream, &self->content);
+    }
     peaks_write(stream, &self->content);
     size_save(stream, &self->content);
     groups_save_idle(stream->groups, &self->content);
@@ -58,7 +61,7 @@ static void make(struct snapshot *self, struct stream *stream, bool has_outputs,
 
 void snapshot_make(struct snapshot *self, struct stream *stream)
 {
-    make(self, stream, true, snapshot_put_group);
+    make(self, stream, false, snapshot_put_group);
     stream->state_bytes = self->content.size - min_u64(self->content.size, stream->outbox.bytes);
 }
 
@@ -69,9 +72,9 @@ bool snapshot_stores_outputs(const struct stream *stream)
 
 void snapshot_make_for_store(struct snapshot *self, struct stream *stream)
 {
-    make(self, stream, snapshot_stores_outputs(stream), snapshot_put_group);
+    make(self, stream, true, snapshot_put_group);
     if (self->content.size > STORED_BYTES_MAX) {
-        make(self, stream, snapshot_stores_outputs(stream), snapshot_put_short_group);
+        make(self, stream, true, snapshot_put_short_group);
     }
     int error = groups_visit_unused(self->stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);

@@ -355,6 +355,13 @@ void lag_forget(struct lag *self, const struct stream *stream)
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct lag *self = ud;
+    uint64_t kept = 0;
+    STREAM_EACH (self->logd, stream) {
+        kept += stream_leads(stream) ? keep_count(stream) : 0;
+    }
+    metrics_put(out, "railgun_kept_messages", kept,
+                "Messages that have moved to another stream, and stay in their source until the "
+                "object store, mirrors and backups have them.");
     metrics_put(out, "railgun_store_lag_seconds", age_ms(ud) / 1000,
                 "Age of the oldest record, or other change of a stream that this node leads, that "
                 "is not in the object store.");

@@ -143,6 +143,7 @@ static void begin_series(struct pendings *self, struct pending *pending, uint64_
     pending->series = entropy_u64() | 1;
     pending->asked.series = 0;
     pending->stream->ship.is_urgent = false;
+    pending->stream->ship.recent_end = 0;
     pending->head = pending->head == HEAD_STORED ? HEAD_STORED : HEAD_UNKNOWN;
     pending->due_ms = loop_now_ms(self->logd->loop) + self->interval_ms / NEW_SERIES_PART;
     if (facts == 0) {
@@ -188,6 +189,14 @@ static void look_at(struct pendings *self, struct pending *pending, uint64_t now
         pending->since_us = now_us;
         pending->due_ms =
             is_new ? pending->due_ms : loop_now_ms(self->logd->loop) + self->interval_ms;
+    }
+    struct stream *stream = pending->stream;
+    if (facts != 0 && pending->since_us == 0) {
+        stream->ship.recent_end = stream->next_offset; /* also if only a head has it all */
+    }
+    if (stream->ship.is_awaited) {
+        stream->ship.is_awaited = false;
+        pending->due_ms = loop_now_ms(self->logd->loop);
     }
 }
 

@@ -11,7 +11,7 @@ enum { DUE_MS = 100 };
 const struct offset_set *removal_hidden(const struct stream *stream)
 {
     const struct removal *self = &stream->removal;
-    return self->hidden.total != 0 ? &self->hidden : &self->removed;
+    return self->hidden.total != 0 && !self->keep.is_shown ? &self->hidden : &self->removed;
 }
 
 const struct offset_set *removal_logged(const struct stream *stream)
@@ -69,16 +69,23 @@ void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
         stream_read_last_id(stream, &stream->last_id); /* while it can be read */
     }
     first = max_u64(first, stream->first_offset);
-    if (offset_set_add(&self->hidden, first, last) == 0) {
+    if (offset_set_skip(&self->hidden, first) > last) {
         return;
     }
-    table_remove(stream, first, last);
-    size_forget(stream, first, last);
     if (self->due.total == 0) {
         self->due_at_ms = loop_now_ms(stream->logd->loop) + DUE_MS;
         logd_flush_at(stream->logd, stream, self->due_at_ms);
     }
-    offset_set_add(&self->due, first, last);
+    struct range next;
+    for (uint64_t at = offset_set_skip(&self->hidden, first); at <= last; at = next.last + 1) {
+        if (!offset_set_find_from(&self->hidden, at, &next) || next.first > last) {
+            next = (struct range){.first = last + 1, .last = last};
+        }
+        keep_sort(stream, at, next.first - 1, &self->due);
+    }
+    offset_set_add(&self->hidden, first, last);
+    table_remove(stream, first, last);
+    size_forget(stream, first, last);
 }
 
 /* The highest offset of an encoded set is the sum of its numbers. */
@@ -169,6 +176,7 @@ bool removal_is_in_flight(const struct stream *stream)
 void removal_turn(struct stream *stream)
 {
     struct removal *self = &stream->removal;
+    keep_turn(stream, &self->due);
     if (self->due.total == 0) {
         return;
     }
@@ -304,6 +312,8 @@ void removal_trim(struct stream *stream)
     offset_set_drop_below(&self->removed, stream->first_offset);
     offset_set_drop_below(&self->hidden, stream->first_offset);
     offset_set_drop_below(&self->due, stream->first_offset);
+    offset_set_drop_below(&self->keep.moved, stream->first_offset);
+    offset_set_drop_below(&self->keep.kept, stream->first_offset);
 }
 
 void removal_follow(struct stream *stream)
@@ -312,6 +322,7 @@ void removal_follow(struct stream *stream)
     size_follow(stream);
     offset_set_release(&stream->removal.hidden);
     offset_set_release(&stream->removal.due);
+    keep_release(&stream->removal.keep);
     stream->removal.proposed_index = 0;
     stream->removal.forgetting_below = 0;
     stream->removal.reserve_bytes = 0;

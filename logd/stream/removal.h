@@ -4,12 +4,13 @@
  *
  * The leader may also hide a record at once and log that a little later. Until then, the offset is
  * *due*. That is only allowed if the next leader would decide the same, as for a record that a
- * newer record of its key has displaced. */
+ * newer record of its key has displaced. A moved message is *kept* before it is due (keep.h). */
 #ifndef LOGD_STREAM_REMOVAL_H
 #define LOGD_STREAM_REMOVAL_H
 
 #include "common/wire/log.view.h"
 #include "common/wire/offset_set.h"
+#include "logd/stream/keep.h"
 
 struct journal_entry;
 struct stream;
@@ -26,6 +27,7 @@ struct removal {
     uint64_t reserve_bytes;    /* of its entries since the log last had room for records */
     struct offset_set hidden;  /* removed or due offsets; empty until an offset becomes due */
     struct offset_set due;     /* not proposed yet */
+    struct keep keep;
     uint64_t due_at_ms;
     uint64_t proposed_index; /* of the last entry of removal_propose */
 };
@@ -43,7 +45,7 @@ uint64_t removal_newest(const struct stream *stream, uint64_t end, uint64_t coun
  * only with per_key 1. Otherwise its source may have removed a newer record, and kept the
  * oldest. */
 uint64_t removal_per_key(const struct stream *stream);
-/* Make committed records due. */
+/* Make committed records due, or keep them. */
 void removal_hide(struct stream *stream, uint64_t first, uint64_t last);
 /* Propose all due offsets now. Returns 0 or an error of stream_propose_control. */
 int removal_log_due(struct stream *stream);

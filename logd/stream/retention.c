@@ -248,7 +248,9 @@ static bool acked_facts(struct stream *stream, struct retention_facts *facts)
     if (stream->retained->unmatched != 0) { /* later records may be removed one by one */
         logd_mark_dirty(stream->logd, stream);
     }
-    return is_complete && are_applied;
+    uint64_t finished = facts->settled_upto;
+    facts->settled_upto = keep_from_trim(stream, finished);
+    return is_complete && are_applied && facts->settled_upto == finished;
 }
 
 /* How many offsets among the newest `count` records are removed, or are dead in a table? */

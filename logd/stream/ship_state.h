@@ -1,5 +1,5 @@
 /* ship_state: what logd/ship remembers about a stream, in memory and on this node only. Other
- * modules read it; they only set has_new_groups, and add to `damaged`. */
+ * modules read it; they only set has_new_groups and is_awaited, and add to `damaged`. */
 #ifndef LOGD_STREAM_SHIP_STATE_H
 #define LOGD_STREAM_SHIP_STATE_H
 
@@ -19,6 +19,7 @@ struct ship_state {
     uint64_t upto;       /* upload the records below this offset as soon as possible */
     bool wants_head;     /* ... and then the stream's head */
     bool is_urgent;      /* `store.max_lag` depends on this upload */
+    bool is_awaited;     /* another stream keeps messages until this one's changes are uploaded */
     bool has_new_groups; /* since the last head, the catalogue's groups have changed */
     uint64_t head_index; /* the last entry in the head that this node uploaded; 0: none */
     char *head;          /* the name of that head; NULL: none */

@@ -9,6 +9,7 @@
 #include "logd/group/txn.h"
 #include "logd/stream/body.h"
 #include "logd/txn/txn.h"
+#include "logd/txn/uploaded.h"
 
 enum {
     /* Of a batch with the outputs of several transactions. A target gets one for each sync. */
@@ -149,6 +150,7 @@ static void on_forwarded(void *ud, int error, struct span meta, struct span body
     }
     target->progress.flight = NULL;
     struct outbox_stored stored = outbox_read_answer(meta, sending->last);
+    stored.keeps = stream->spec.is_timers && logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN);
     if (error == 0 && stored.index >= sending->first) {
         target_settled(stream, target, stored);
     } else { /* without an error: the target has an earlier batch that is not committed yet */
@@ -208,7 +210,8 @@ static void target_send(struct stream *stream, struct outbox_target *target,
     /* After a repair, the log uses its indexes again. So the stream has another ID then. */
     VIEW_WRITE(&meta, forward, WITH(sender, uuid_span(stream_id(stream))),
                WITH(first, sending->first), WITH(last, sending->last),
-               WITH(stream_id, uuid_span(&target->id)), .heeds_limits = stream->spec.is_timers);
+               WITH(stream_id, uuid_span(&target->id)), .heeds_limits = stream->spec.is_timers,
+               .hurries = keep_is_urgent(stream));
     struct bus_outgoing request = {
         .type = RAILGUN__BUS_TYPE__BUS_LOG_FORWARD, .meta = buf_span(&meta), .body = batch};
     target->progress.flight = sending;
@@ -304,6 +307,7 @@ uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
     now_ms = groups_now_ms(groups);
     LIST_EACH (struct outbox_target, each, &stream->outbox.targets, node) {
         again = min_u64(again, target_turn(stream, each, now_ms));
+        again = min_u64(again, uploaded_turn(stream, each, now_ms));
     }
     return min_u64(again, log_answers(groups, now_ms, is_urgent));
 }

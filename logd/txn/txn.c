@@ -252,7 +252,7 @@ static struct slice entry_make(const struct attempt *self)
     pb_end(head, acks);
     if (self->txn.output_count != 0) {
         VIEW_WRITE(head, entry_txn, WITH(revision, self->meta.revision),
-                   WITH(floor, group_floor(group)));
+                   WITH(floor, self->claims[0].first - 1));
     }
     struct payload *entry = payload_new(head->size + self->txn.batch_bytes +
                                         (size_t) self->txn.output_count * OUTPUT_HEAD_BYTES_MAX);
@@ -302,6 +302,9 @@ static void proposed(struct attempt *self, uint64_t index)
         const struct claim *claim = &self->claims[i];
         group_txn_take(hosted->group, &claim->member->share, claim->first, claim->last);
         *groups->count->acked += claim->last - claim->first + 1;
+        if (self->txn.output_count != 0) {
+            keep_note_inputs(groups->stream, claim->first, claim->last);
+        }
     }
     group_txn_proposed(hosted->group);
     groups->acks_proposed = index;

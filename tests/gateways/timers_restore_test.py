@@ -43,6 +43,13 @@ def restored(lost: Site, *options: str, code: int = 0) -> Iterator[tuple[Site, s
         yield site, " ".join((said + done.stderr).split())
 
 
+def ship_without_runs(site: Site) -> None:
+    """Upload the stream, and then its table once that has stopped keeping the runs."""
+    site.do("store ship --wait")
+    wait_for(lambda: site.node.metric("kept_messages") == 0)
+    site.do("store ship --wait")
+
+
 def objects(site: Site, stream_id: str) -> set[Path]:
     return set((site.node.dir / "store").glob(f"?/{stream_id.replace('-', '')}/*"))
 
@@ -146,11 +153,11 @@ def test_timers_fire_again_if_the_store_lacks_their_runs(_: Node) -> None:
         wait_for(lambda: "weekly" in payloads(lost))
         lost.do("timer cancel jobs cancelled")
         lost.do("pub jobs later --after 30d --timer later")
-        lost.do("store ship --wait")
+        ship_without_runs(lost)
         lost.do("down")
         for path in objects(lost, jobs) - early:
             path.unlink()
-        with restored(lost) as (site, said):
+        with restored(lost, code=1) as (site, said):
             assert "fire again" in said and " not_uploaded 3 " in said, said
             unblock(site)
             fire(site, "last")
@@ -167,11 +174,11 @@ def test_a_restore_warns_of_runs_that_cannot_come_again(_: Node) -> None:
         unblock(lost)
         fire(lost, "brief")
         lost.do("pub jobs again --after 30d --timer second")
-        lost.do("store ship --wait")
+        ship_without_runs(lost)
         lost.do("down")
         for path in objects(lost, jobs) - early:
             path.unlink()
-        with restored(lost) as (site, said):
+        with restored(lost, code=1) as (site, said):
             assert "may be lost" in said and "since then: 2 " in f"{said} ", said
             assert names(site) == ["second"]
 
@@ -201,6 +208,7 @@ def test_timers_also_come_back_from_recent_changes(_: Node) -> None:
         unblock(lost)
         fire(lost, "brief")
         lost.do("pub jobs later --after 30d --timer later")
+        wait_for(lambda: lost.node.metric("kept_messages") == 0)
         wait_for(lambda: lost.node.metric("store_pending_streams") == 0)
         lost.do("down")
         for path in objects(lost, jobs):

@@ -51,7 +51,7 @@ static void store(struct box *self, uint64_t floor, uint64_t next_offset, uint64
     struct buf entry CLOSED_BY(buf_release) = {0};
     add(self, floor);
     outbox_append_stored(outbox_find(&self->outbox, TARGET),
-                         &(struct outbox_stored){self->index, next_offset, uploaded, false},
+                         &(struct outbox_stored){self->index, next_offset, uploaded, false, false},
                          &entry);
     outbox_apply_forwarded(&self->outbox, buf_span(&entry));
 }

@@ -1,0 +1,81 @@
+/* keep: a work queue keeps the messages that it has moved to other streams until its copies are
+ * safe. Streams are copied at independent moments, so a copy could otherwise have such a message
+ * neither in its source nor in its target. Copies never wait for this, so cycles cannot deadlock.
+ *
+ * A kept record is hidden like any finished one (removal.h). Only the entry that removes it is put
+ * off, for as long as the outbox needs it (outbox_needed_from):
+ *
+ *   object store  until the target has uploaded the message. Before that, a restore sets the group
+ *                 back (common/wire/rewind.h)
+ *   mirror        until its copy has the record. The copy removes the record only when the target's
+ *                 copy has the message (copier/needs.h)
+ *   files         while a series of backups lasts (common/wire/series.h)
+ *
+ * Keeping gives way if the disk is full and nothing is uploaded, and for a mirror that has stopped.
+ * All of this is in the leader's memory, and needs level 7. */
+#ifndef LOGD_STREAM_KEEP_H
+#define LOGD_STREAM_KEEP_H
+
+#include "common/wire/client.view.h"
+#include "common/wire/offset_set.h"
+#include "logd/records/outbox.h"
+
+struct stream;
+
+struct keep {
+    struct offset_set moved;     /* these are kept when they are finished */
+    struct offset_set kept;      /* hidden, and not due yet */
+    struct buf marks;            /* an EntryAcks with those that are not proposed yet */
+    struct offset_set in_series; /* those of `moved` that files need */
+    uint64_t series_id;
+    uint64_t series_until_ms; /* 0: there is none */
+    bool has_begun;
+    bool is_shown; /* a copier is reading: kept records do not count as hidden */
+    uint64_t look_at_ms;
+    uint64_t needed_from; /* for the store, at the last look */
+    /* Since when; 0: not now. */
+    uint64_t full_ms;                       /* the disk is full, and records are kept */
+    uint64_t stuck_ms;                      /* the same, and needed_from stands still */
+    uint64_t ending_ms;                     /* the queue waits for its deletion */
+    uint64_t behind_ms[OUTBOX_COPIERS_MAX]; /* that copier stands still below a kept record */
+    struct outbox_copier copiers[OUTBOX_COPIERS_MAX]; /* as they were at the last look */
+};
+
+/* --- call these before the entry that finishes the messages is proposed --- */
+
+/* The messages from `first` to `last` are being moved. */
+void keep_note_inputs(struct stream *stream, uint64_t first, uint64_t last);
+/* Say where messages of this group have arrived. A transaction's outputs need no such call. */
+void keep_note_arrival(struct stream *stream, uint64_t group_id, const struct moved_view *moved);
+/* Propose those notes. Returns 0 or an error of stream_propose_control. */
+int keep_log_arrivals(struct stream *stream);
+
+/* --- for those that remove records --- */
+
+/* These records have just been hidden. Add them to `kept`, or else to `due`. */
+void keep_sort(struct stream *stream, uint64_t first, uint64_t last, struct offset_set *due);
+/* The records up to `last` are finished. Returns up to where they may be trimmed, and hides the
+ * others. */
+uint64_t keep_from_trim(struct stream *stream, uint64_t last);
+/* Call it in the leader's turn. Adds to `due` what need not be kept any longer. */
+void keep_turn(struct stream *stream, struct offset_set *due);
+/* The queue has ended. Must its deletion wait, because the store may lack its dead letters? */
+bool keep_delays_end(struct stream *stream);
+
+/* --- for copies --- */
+
+/* A copier has said where its copy ends. */
+void keep_note_copier(struct stream *stream, const struct copier_view *copier);
+/* A backup has asked. Append to the SourceState of the answer. */
+void keep_answer_backup(struct stream *stream, const struct copier_view *copier, uint64_t from,
+                        size_t bytes_max, struct buf *state);
+/* Should the targets upload their changes now? */
+bool keep_is_urgent(const struct stream *stream);
+/* The number of kept records and runs. */
+uint64_t keep_count(const struct stream *stream);
+/* Append StreamState.kept. */
+void keep_save(const struct stream *stream, struct buf *state);
+
+void keep_release(struct keep *self);
+
+#endif

@@ -1,0 +1,246 @@
+"""A message that the server moves is in its source or its target, in each kind of copy."""
+
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import permutations
+from typing import Any
+
+from amqp_saved import OPTIONS, RELAY, channel_at, send, take
+from gateway_node import PATIENCE, Node, main, wait_for
+from mirror_sites import Site
+from rights_native import Link, decode
+
+TIMERS = f"{RELAY}._timers"
+
+
+@contextmanager
+def with_store(max_lag: str = "10h") -> Iterator[Site]:
+    with Node(*OPTIONS, env={"RAILGUN_RAFTD_STORE_MAX_LAG": max_lag}) as node:
+        (node.dir / "store").mkdir()
+        node.adminctl("store", "set", f"dir:{node.dir}/store")
+        (node.dir / "key").write_text(node.adminctl("store", "key"))
+        site = Site(node, "default")
+        site.do("user delete default --yes default")  # the restored site adds its own
+        yield site
+
+
+def upload_only(site: Site, *streams: str) -> None:
+    def is_shipping(name: str, begins: bool = False) -> bool:
+        answer = link.ask("describe", {"kind": "STREAM", "name": name, "ship": int(begins)})
+        info = decode("StreamInfo", decode("DescribeOk", answer["describe_ok"])["stream"])
+        return bool(info.get("shipping"))
+
+    link = Link(site.node, "")
+    for name in streams:
+        is_shipping(name, begins=True)
+        wait_for(lambda: not is_shipping(name))
+
+
+@contextmanager
+def restored(lost: Site, code: int = 0) -> Iterator[tuple[Site, str]]:
+    lost.do("down")
+    words = "restore", "--from", f"dir:{lost.node.dir}/store", "--key", f"{lost.node.dir}/key"
+    with Node(*OPTIONS) as node:
+        done = subprocess.run(
+            node.command(*words), capture_output=True, text=True, timeout=PATIENCE, check=False
+        )
+        assert done.returncode == code, done
+        node.adminctl("store", "take-over", "--yes")
+        yield Site(node, "default"), " ".join((done.stdout + done.stderr).split())
+
+
+def declare(site: Site) -> None:
+    """The queues `work` and `wait` feed each other. No exchange is durable."""
+    with channel_at(site) as channel:
+        channel.exchange_declare("later", "x-delayed-message", arguments={"x-delayed-type": "direct"})
+        channel.exchange_declare("front", "direct", arguments={"alternate-exchange": "to.work"})
+        for name, other in ("work", "wait"), ("wait", "work"):
+            channel.exchange_declare(f"to.{name}", "fanout")
+            arguments = {"x-dead-letter-exchange": f"to.{other}"}
+            channel.queue_declare(name, durable=True, arguments=arguments)
+            channel.queue_bind(name, f"to.{name}")
+        channel.exchange_bind("front", "later", "key")
+
+
+def records(site: Site, stream: str) -> int:
+    return int(site.ask(f"stream info {stream}")["records"])
+
+
+def move(site: Site, channel: Any, source: str, target: str) -> None:
+    """Reject a message, and wait until only the target has it."""
+    left, arrived = records(site, source) - 1, records(site, target) + 1
+    take(channel, source, rejects=True)
+    wanted = [left, 0, arrived]
+    wait_for(lambda: [records(site, name) for name in (source, RELAY, target)] == wanted)
+
+
+def kept(site: Site) -> int:
+    return site.node.metric("kept_messages")
+
+
+def test_a_dead_letter_is_in_the_store_whichever_streams_were_uploaded(_: Node) -> None:
+    for uploaded, queue in (["work"], "work"), (["work", RELAY], "wait"), ([RELAY], "wait"):
+        with with_store() as lost:
+            declare(lost)
+            with channel_at(lost) as channel:
+                for body in b"done", b"moved":
+                    send(channel, "", "work", body)
+                lost.do("store ship --wait")
+                take(channel, "work")
+                wait_for(lambda: records(lost, "work") == 1)
+                move(lost, channel, "work", "wait")
+            upload_only(lost, *uploaded)
+            with restored(lost) as (site, said), channel_at(site) as channel:
+                assert " lost_moves 0 " in said, said
+                assert take(channel, queue)[0] == b"moved"
+
+
+def test_a_new_leader_keeps_the_moved_messages_too(_: Node) -> None:
+    with with_store() as lost:
+        declare(lost)
+        lost.do("store ship --wait")
+        with channel_at(lost) as channel:
+            send(channel, "", "work", b"moved")
+            move(lost, channel, "work", "wait")
+        lost.node.kill("logd", signal.SIGKILL)
+        wait_for(lambda: not lost.error("stream info work") and records(lost, "work") == 0)
+        upload_only(lost, "work")
+        with restored(lost) as (site, _said), channel_at(site) as channel:
+            assert take(channel, "work")[0] == b"moved"
+
+
+def test_a_delayed_message_is_in_the_store_whichever_streams_were_uploaded(_: Node) -> None:
+    for uploaded in [TIMERS], [TIMERS, RELAY]:
+        with with_store() as lost:
+            declare(lost)
+            lost.do("store ship --wait")
+            with channel_at(lost) as channel:
+                send(channel, "later", "key", b"due", headers={"x-delay": 1})
+            wait_for(lambda: records(lost, "work") == 1 and records(lost, RELAY) == 0)
+            upload_only(lost, *uploaded)
+            with restored(lost) as (site, _said), channel_at(site) as channel:
+                assert take(channel, "work")[0] == b"due"
+
+
+def test_a_restore_repeats_no_move_whose_target_was_uploaded(_: Node) -> None:
+    with with_store() as lost:
+        declare(lost)
+        with channel_at(lost) as channel:
+            send(channel, "later", "key", b"once", headers={"x-delay": 1})
+            wait_for(lambda: records(lost, "work") == 1)
+            move(lost, channel, "work", "wait")
+        lost.do("store ship --wait")
+        with restored(lost) as (site, _said):
+            assert [records(site, name) for name in ("work", RELAY, "wait")] == [0, 0, 1]
+
+
+def test_a_native_dead_letter_comes_again_if_the_store_lacks_its_copy(_: Node) -> None:
+    for retention in "limits", "acked":
+        with with_store() as lost:
+            lost.do(f"stream ensure jobs --retention {retention}")
+            lost.do("group ensure jobs workers --dlq failed")
+            lost.do("store ship --wait")
+            lost.do("pub jobs poison")
+            lost.do("consume jobs -g workers -n 1 --reject")
+            wait_for(lambda: lost.ask("group info jobs workers")["dead"] == 1)
+            wait_for(lambda: records(lost, "jobs") == (retention == "limits"))
+            upload_only(lost, "jobs")
+            with restored(lost) as (site, _said):
+                assert site.do("consume jobs -g workers -n 1").strip() == "poison"
+
+
+def test_a_restore_names_the_moves_that_it_lacks(_: Node) -> None:
+    with with_store() as lost:
+        declare(lost)
+        lost.do("store ship --wait")
+        with channel_at(lost) as channel:
+            send(channel, "", "work", b"moved")
+            move(lost, channel, "work", "wait")
+        lost.do(f"stream purge {RELAY} --yes {RELAY}")
+        upload_only(lost, "work", RELAY)
+        with restored(lost, code=1) as (_site, said):
+            assert " lost_moves 1 " in said and f"stream '{RELAY}': outputs" in said, said
+
+
+def test_nothing_stays_kept_once_the_targets_are_uploaded(_: Node) -> None:
+    with with_store("2s") as site:
+        declare(site)
+        with channel_at(site) as channel:
+            send(channel, "later", "key", b"round", headers={"x-delay": 1})
+            wait_for(lambda: records(site, "work") == 1)
+            for source, target in [("work", "wait"), ("wait", "work")] * 2:
+                move(site, channel, source, target)
+        wait_for(lambda: kept(site) == 0)
+        wait_for(lambda: site.ask(f"stream info {RELAY}")["first_offset"] == 6)
+
+
+def test_a_source_keeps_moved_messages_until_its_mirror_has_them(_: Node) -> None:
+    with Node(*OPTIONS) as one, Node(*OPTIONS) as other:
+        east, west = Site(one, "default"), Site(other, "default")
+        declare(east)
+        with channel_at(east) as channel:
+            channel.exchange_declare("unbound", "fanout")
+            send(channel, "", "work", b"moved")
+            move(east, channel, "work", "wait")
+            assert kept(east) == 0
+            west.mirror(east)
+            west.do("mirror verify m")
+            with east.link.cut():
+                move(east, channel, "wait", "work")
+                assert kept(east) >= 1
+                read = {"stream": RELAY, "start": {"at": "AT_FIRST"}}
+                assert b"moved" not in Link(one, "").ask("read", read)["read_ok"]
+                assert b"moved" in Link(one, "").ask("read", read | {"for_copy": 1})["read_ok"]
+        wait_for(lambda: kept(east) == 0)
+        east.switch_to(west)
+        assert [records(west, name) for name in ("work", RELAY, "wait")] == [1, 0, 0]
+        with channel_at(west) as channel:
+            move(west, channel, "work", "wait")
+            send(channel, "later", "key", b"due", headers={"x-delay": 1})
+            assert take(channel, "work")[0] == b"due"
+        assert west.error("es info unbound")
+
+
+def test_the_file_of_a_queue_has_the_exchanges_whose_alternate_leads_to_it(node: Node) -> None:
+    old, new = Site(node, "alternate"), Site(node, "alternate2")
+    declare(old)
+    old.do(f"stream backup work {node.dir}/alternate.tar")
+    new.do(f"stream restore {node.dir}/alternate.tar")
+    for exchange in "later", "front", "to.work", "to.wait":
+        new.do(f"es info {exchange}")
+
+
+def test_files_in_any_order_have_a_message_that_moves_between_them(node: Node) -> None:
+    for number, order in enumerate(permutations([RELAY, "wait", "work"])):
+        old, new = Site(node, f"files{number}"), Site(node, f"filed{number}")
+        declare(old)
+        early, late = (name for name in order if name != RELAY)
+        with channel_at(old) as channel:
+            send(channel, "", late, b"elusive")
+            for name in order:
+                old.do(f"stream backup {name} {node.dir}/{number}{name}.tar")
+                if name == early:
+                    move(old, channel, late, early)
+        for name in RELAY, "wait", "work":
+            new.do(f"stream restore {node.dir}/{number}{name}.tar")
+        with channel_at(new) as channel:
+            assert take(channel, late)[0] == b"elusive"
+
+
+def test_a_last_file_of_the_relay_has_what_came_due_after_the_first_file(node: Node) -> None:
+    old = Site(node, "due")
+    declare(old)
+    with channel_at(old) as channel:
+        for series, expected in enumerate((1, 0)):
+            old.do(f"stream backup work {node.dir}/due{series}.tar")
+            if series == 0:
+                send(channel, "later", "key", b"due", headers={"x-delay": 1})
+                wait_for(lambda: records(old, "work") == 1 and records(old, RELAY) == 0)
+            file = old.ask(f"stream backup {RELAY} {node.dir}/due-relay{series}.tar")
+            assert file["records"] == expected
+
+
+if __name__ == "__main__":
+    main(globals(), *OPTIONS)
