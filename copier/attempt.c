@@ -8,6 +8,7 @@ static void info_release(struct source_info *info)
     buf_release(&info->id);
     buf_release(&info->spec);
     buf_release(&info->copy);
+    buf_release(&info->origins);
     buf_release(&info->remarks);
     *info = (struct source_info){0};
 }

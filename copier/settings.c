@@ -48,6 +48,8 @@ int settings_apply(struct copy *self)
     struct attempt *attempt = &self->attempt;
     bool is_new = self->sight.job == JOB_CREATE;
     uint64_t settings = hash_bytes(buf_span(&attempt->info.spec), attempt->info.version);
+    struct span origins = buf_span(&attempt->info.origins);
+    settings = origins.size != 0 ? hash_bytes(origins, settings) : settings;
     if (settings == attempt->settings && !self->sight.has_other_bindings) {
         return 0;
     }
@@ -58,6 +60,7 @@ int settings_apply(struct copy *self)
     struct ensure_view request = {.version = attempt->info.version,
                                   .mode = is_new ? RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY
                                                  : RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
+                                  .origins = origins,
                                   .stream_view = &spec};
     if (spec.timers_of.size != 0 && !site_takes_jobs(self->mirror->home)) {
         return error_note(ERR_UNSUPPORTED, MIRROR_NEEDS_JOBS);
@@ -67,8 +70,8 @@ int settings_apply(struct copy *self)
     }
     attempt->settings = settings;
     /* An earlier release has copied this version without its timers. */
-    return spec.timers || self->sight.has_other_bindings || request.version == 0 ||
-                   request.version != self->sight.version
+    return spec.timers || self->sight.has_other_bindings || origins.size != 0 ||
+                   request.version == 0 || request.version != self->sight.version
                ? ensure(self, request, self->sight.version)
                : 0;
 }

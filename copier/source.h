@@ -69,6 +69,7 @@ struct source_info {
     /* A copy that lags longer may miss tombstones (sweep.h); 0: no limit. */
     uint64_t lag_max_ms;
     struct buf copy;    /* only Railgun: its CopyInfo */
+    struct buf origins; /* only Railgun: as in StreamInfo */
     struct buf remarks; /* on its settings */
 };
 

@@ -97,6 +97,7 @@ static int describe(struct writing *self)
         buf_set(&backup->mirror, span_or_empty(stream->copy->mirror));
         backup->fork = stream->copy->fork;
     }
+    buf_set(&backup->origins, span_or_empty(stream->origins));
     backup->version = stream->version;
     self->records = stream->records;
     backup->first_offset = stream->first_offset;

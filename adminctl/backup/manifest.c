@@ -28,6 +28,7 @@ void backup_release(struct backup *self)
     mem_free(self->groups);
     buf_release(&self->source_id);
     buf_release(&self->mirror);
+    buf_release(&self->origins);
     buf_release(&self->timer_mark);
     buf_release(&self->exchanges);
     buf_release(&self->feeds);
@@ -132,6 +133,9 @@ void backup_write(const struct backup *self, struct buf *json)
     }
     if (self->source_id.size != 0) {
         put_base64(out, "source_id_base64", &self->source_id);
+    }
+    if (self->origins.size != 0) {
+        output_text(out, "origins", buf_span(&self->origins));
     }
     if (self->timer_mark.size != 0) {
         put_base64(out, "timer_mark_base64", &self->timer_mark);
@@ -361,6 +365,10 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "timer_mark_base64")) {
             struct text mark = parser_base64(parser);
             buf_set(&self.timer_mark, span_make(mark.data, mark.size));
+        } else if (is(field, "origins")) {
+            char *text = take_value(parser);
+            buf_set(&self.origins, span_of(text));
+            mem_free(text);
         } else if (is(field, "timers")) {
             self.timers = take_number(parser);
         } else if (is(field, "mirror")) {

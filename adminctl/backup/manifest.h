@@ -58,6 +58,7 @@ struct backup {
     struct buf source_id;  /* as in CopyInfo; empty: none */
     struct buf mirror;     /* the same */
     uint64_t fork;         /* the same; 0: it is no promoted stream */
+    struct buf origins;    /* as in StreamInfo */
     struct buf timer_mark; /* a TimerMark; empty: none */
     uint64_t timers;       /* the records that set one; only in a file */
     struct buf exchanges;  /* a ListOk, see routing.h; only in a file */

@@ -113,6 +113,12 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
                                .version = backup->version,
                                .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY};
     put_origin(&request, origin);
+    LOCAL_BUF(origins);
+    buf_append(&origins, buf_span(&backup->origins));
+    if (strcmp(stream, backup->name) != 0 && backup_timers_of(backup).size == 0) {
+        buf_printf(&origins, "%s ", backup->name);
+    }
+    request.origins = origins.size != 0 ? borrowed(buf_text(&origins)) : NULL;
     request.stream = &spec;
     Railgun__MirrorSpec mirror;
     if (spec.mirror != NULL) {
@@ -214,8 +220,9 @@ int rebuild_check_topic(struct ctl *ctl, const char *stream, const struct backup
     return result;
 }
 
-/* Returns 0 or an rg_err. */
-static int put_position(struct ctl *ctl, const char *stream, const struct backup_group *group)
+/* `may_remove`: an open work queue may lose the messages before it. Returns 0 or an rg_err. */
+static int put_position(struct ctl *ctl, const char *stream, const struct backup_group *group,
+                        bool may_remove)
 {
     Railgun__Start start = {MESSAGE(start), WITH(at, RAILGUN__START__AT__AT_OFFSET),
                             WITH(offset, group->position + 1)};
@@ -227,6 +234,7 @@ static int put_position(struct ctl *ctl, const char *stream, const struct backup
         .group = group->name,
         WITH(op, RAILGUN__GROUP_CONTROL__OP__SEEK),
         .to = &start,
+        UNLESS_0(allow_data_loss, may_remove),
         WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST),
         .bypassed = bypassed.first != 0 && bypassed.first <= bypassed.last ? &bypassed : NULL,
     };
@@ -325,7 +333,7 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *back
                  "beyond the restored records",
                  group->name, stream);
     }
-    int error = group->has_position ? put_position(ctl, stream, group) : 0;
+    int error = group->has_position ? put_position(ctl, stream, group, origin != NULL) : 0;
     if (error == 0 && group->dead_list.size != 0) {
         result = send_dead_list(ctl, stream, backup, group);
         if (result != 0) {

@@ -457,6 +457,7 @@ static void lost_merge(struct lost_stream *stream, const struct lost_entry *entr
     struct backup *backup = &stream->backup;
     struct hash *listed = hash_new();
     stream->entry = entry;
+    buf_set(&backup->origins, span_or_empty(entry->stream->origins));
     if (stream->path == NULL) {
         stream->path = mem_strdup(entry->path);
         backup->name = mem_strdup(entry->stream->name);

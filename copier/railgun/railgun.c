@@ -409,6 +409,7 @@ static int railgun_describe(struct reader *self, struct source_info *ret_info, s
     buf_append(&ret_info->id, head.stream_id);
     buf_append(&ret_info->spec, head.spec);
     buf_append(&ret_info->copy, head.copy);
+    buf_append(&ret_info->origins, head.origins);
     ret_info->version = head.version;
     ret_info->first = self->top.first_offset;
     ret_info->end = self->top.uncommitted_end;

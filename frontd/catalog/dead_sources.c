@@ -6,7 +6,11 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
+#include "common/gateways/amqp_names.h"
 #include "common/wire/client.view.h"
+#include "common/wire/pb.h"
+
+enum { ORIGINS_BYTES_MAX = 16 << 10 }; /* more are written as "#", which stands for all names */
 
 struct source {
     const struct catalog_stream *stream;
@@ -131,10 +135,12 @@ const char *dead_sources_former_denial(const struct catalog_stream *stream,
     return denial;
 }
 
-static const char *search(struct dead_sources *self, const struct rules *rules,
-                          enum access_verb verb, struct target *first)
+/* Visit the streams whose dead letters reach `first`, until `visit` returns false. */
+typedef bool source_fn(void *ud, const struct catalog_stream *source);
+static void visit_sources(struct dead_sources *self, struct target *first, source_fn *visit,
+                          void *ud)
 {
-    const char *denial = NULL;
+    bool goes_on = true;
     struct list to_visit;
     list_init(&to_visit);
     list_push_back(&to_visit, &first->to_visit);
@@ -142,11 +148,10 @@ static const char *search(struct dead_sources *self, const struct rules *rules,
     LIST_POP_EACH (const struct target, target, &to_visit, to_visit) {
         HASH64_EACH (const struct source, source, target->sources) {
             const struct catalog_stream *stream = source->stream;
-            if (denial != NULL) {
+            goes_on = goes_on && visit(ud, stream);
+            if (!goes_on) {
                 break;
             }
-            denial = rules_stream_denial(rules, verb, stream->name, stream->spec);
-            denial = denial != NULL ? denial : dead_sources_former_denial(stream, rules, verb);
             struct target *next = target_find(self, stream->namespace_, stream->name);
             if (next != NULL && next->search != self->search) {
                 next->search = self->search;
@@ -154,7 +159,54 @@ static const char *search(struct dead_sources *self, const struct rules *rules,
             }
         }
     }
-    return denial;
+}
+
+struct question {
+    const struct rules *rules;
+    enum access_verb verb;
+    const char *denial;
+};
+
+static bool is_allowed(void *ud, const struct catalog_stream *source)
+{
+    struct question *self = ud;
+    self->denial = rules_stream_denial(self->rules, self->verb, source->name, source->spec);
+    if (self->denial == NULL) {
+        self->denial = dead_sources_former_denial(source, self->rules, self->verb);
+    }
+    return self->denial == NULL;
+}
+
+static const char *search(struct dead_sources *self, const struct rules *rules,
+                          enum access_verb verb, struct target *first)
+{
+    struct question question = {rules, verb, NULL};
+    visit_sources(self, first, is_allowed, &question);
+    return question.denial;
+}
+
+static bool add_origins(void *ud, const struct catalog_stream *source)
+{
+    struct buf *names = ud;
+    buf_append(names, source->name);
+    buf_append_byte(names, ' ');
+    buf_append(names, source->origins);
+    return names->size <= ORIGINS_BYTES_MAX;
+}
+
+void dead_sources_put_origins(struct dead_sources *self, const struct catalog_stream *stream,
+                              uint32_t field, struct buf *out)
+{
+    struct target *target = target_find(self, stream->namespace_, stream->name);
+    LOCAL_BUF(names);
+    buf_append(&names, stream->origins);
+    if (target != NULL && !span_is(stream->name, AMQP_RELAY_STREAM)) { /* it passes records on */
+        visit_sources(self, target, add_origins, &names);
+    }
+    if (names.size != 0) {
+        pb_append_bytes(out, field,
+                        names.size <= ORIGINS_BYTES_MAX ? buf_span(&names) : span_of("# "));
+    }
 }
 
 const char *dead_sources_denial(struct dead_sources *self, struct rules *rules,

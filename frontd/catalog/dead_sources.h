@@ -30,4 +30,8 @@ const char *dead_sources_denial(struct dead_sources *self, struct rules *rules,
 const char *dead_sources_former_denial(const struct catalog_stream *stream,
                                        const struct rules *rules, enum access_verb verb);
 
+/* Append StreamInfo.origins as this field, unless the stream has none. */
+void dead_sources_put_origins(struct dead_sources *self, const struct catalog_stream *stream,
+                              uint32_t field, struct buf *out);
+
 #endif

@@ -19,6 +19,7 @@
 
 #include "frontd/base/answer.h"
 #include "frontd/base/upstream.h"
+#include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/rgp/describe_connections.h"
 #include "frontd/rgp/describe_exchange.h"
@@ -150,6 +151,8 @@ static void stream_head(struct buf *out, const struct session *session,
                WITH(created_us, stream->created_us), WITH(groups, (uint32_t) stream->group_count),
                WITH(log_group, stream->log_group),
                .locked = catalog_stream_view(stream->message).locked);
+    dead_sources_put_origins(catalog_dead_sources(session->frontd->catalog), stream,
+                             STREAM_INFO__ORIGINS, out);
 }
 
 static void group_head(struct buf *out, const struct session *session,

@@ -157,6 +157,11 @@ static bool allow_change(struct session *self, const struct frame_view *view,
     }
     bool may_manage = ensure->kind == RAILGUN__KIND__KIND_EXCHANGE || auth_may(self, &manage) ||
                       session_is_marked(self, view->corr, SESSION_CORR_OWN);
+    if (ensure->origins != NULL && !may_manage) { /* they would lock other users out */
+        return session_refuse(self, view, ERR_DENIED,
+                              "copying a stream of dead letters, or one under another name, "
+                              "needs the right manage") != 0;
+    }
     if ((ensure->has_origin && !auth_allows(self, view, ACCESS_ROOT)) ||
         !queue_rights_allow_ensure(self, view, ensure) ||
         !spec_rights_allow_dlq(self, view, ensure->name, ensure->group, ensure->group_spec) ||

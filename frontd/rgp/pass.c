@@ -4,9 +4,12 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/stream/to_logd.h"
@@ -61,11 +64,34 @@ int pass_to_logd(struct session *self, const struct frame_view *view, const stru
     return result != 0 ? result : pass_to_leader(self, view, pass, stream, buf_span(&meta));
 }
 
+/* Only the catalogue knows a stream's origins, which a mirror's copy needs. */
+static void pass_state(struct request *request, enum bus_outcome outcome,
+                       const struct bus_message *reply)
+{
+    struct catalog *catalog = request->frontd->catalog;
+    const struct catalog_stream *stream =
+        request->session != NULL && outcome == BUS_OK && reply->status == 0
+            ? catalog_find_stream_id(catalog, read_state_ok_view(reply->meta).stream_id)
+            : NULL;
+    if (stream == NULL) {
+        session_pass_answer(request, outcome, reply);
+        return;
+    }
+    LOCAL_BUF(meta);
+    struct bus_message whole = *reply;
+    buf_append(&meta, reply->meta);
+    dead_sources_put_origins(catalog_dead_sources(catalog), stream, READ_STATE_OK__ORIGINS, &meta);
+    whole.meta = buf_span(&meta);
+    session_pass_answer(request, outcome, &whole);
+}
+
 int pass_to_leader(struct session *self, const struct frame_view *view, const struct pass *pass,
                    const struct catalog_stream *stream, struct span meta)
 {
     struct request *request = NULL;
-    request_done_fn *done = pass->is_safe ? session_pass_answer : session_pass_change;
+    request_done_fn *done = pass->answer == FRAME__READ_STATE_OK ? pass_state
+                            : pass->is_safe                      ? session_pass_answer
+                                                                 : session_pass_change;
     int result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     result = result == 0 ? session_query(self, view, done, &request) : result;
     if (result == 0) {

@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/message.h"
+#include "raftd/catalog/origins.h"
 
 static void skip_below(struct cluster_skipped *skipped, uint64_t *next, uint64_t end)
 {
@@ -71,6 +72,7 @@ static int amend_stream(struct catalog *self, const Railgun__CatalogStream *mess
         (void) lock_read(SPEC_STREAM, message->locked, message->n_locked, &stream->locked,
                          &unknown); /* the leader has written the paths */
         stream->is_lowered |= message->lowered;
+        catalog_origins_take(stream, message);
         take_name(self, stream, message, time);
     }
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});

@@ -1,5 +1,6 @@
 /* catalog: the tables and the commands. Owns all objects. Must never read a clock, a random number
  * or a setting: commands contain all of these, so that all replicas do the same. */
+#include "raftd/catalog/origins.h"
 #include "raftd/catalog/private.h"
 
 #include "common/base/causes.h"
@@ -527,6 +528,9 @@ int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *co
         put_group(self, &request, fresh.now_us, ret_decision);
     } else if (changes) {
         put_exchange(self, &request, fresh.now_us, ret_decision);
+    }
+    if (ret_decision->error == 0) {
+        catalog_origins_add(self, &request, command->ensure->ensure->origins);
     }
     ensure_request_release(&request);
     return 0;

@@ -181,6 +181,7 @@ static void catalog_delete_found(struct catalog *self, struct catalog_stream *st
     /* The ID is needed to undelete the stream, or else to look for its objects in the store. */
     outcome->stream_id = grace ? *catalog_stream_sender(stream) : stream->id;
     struct catalog_stream *table = catalog_timers_table(self, stream);
+    catalog_origins_leave_all(self, stream); /* the store's copy has no groups of deleted streams */
     if (grace && catalog_grace_ms(stream) > 0) {
         if (table != NULL) {
             catalog_mark_deleted(self, table, time);

@@ -14,6 +14,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/message.h"
 #include "common/wire/store_wishes.h"
+#include "raftd/catalog/origins.h"
 #include "raftd/catalog/private.h"
 
 /* --- as a message --- */
@@ -134,6 +135,7 @@ static struct catalog_stream *make_stream(const struct catalog *self, uint64_t l
     stream->log_group = log_group;
     stream->version = message->version;
     stream->created_us = message->created_us;
+    catalog_origins_take(stream, message);
     catalog_stamp(self, &stream->changed_at);
     spec_from_stream(message->spec, &spec);
     catalog_restore_spec(&stream->spec, &spec);

@@ -10,6 +10,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/machines.h"
+#include "raftd/catalog/origins.h"
 #include "raftd/leader/reconciler.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
@@ -327,7 +328,9 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     catalog_dead_decide(raftd_catalog(self), request, &decision);
     bool for_transactions = ensure->for_transactions;
     ensure->has_for_transactions = 0; /* it does not belong into the log */
-    if (!handle_ensure_may_change(self, request, &decision) && !for_transactions) {
+    bool adds_origins = decision.error == 0 && catalog_origins_are_new(raftd_catalog(self), request,
+                                                                       ensure->ensure->origins);
+    if (!handle_ensure_may_change(self, request, &decision) && !for_transactions && !adds_origins) {
         handle_ensure_reply(self, ticket, &decision);
     } else {
         if (for_transactions) { /* see to_raftd_raise_level in frontd */
@@ -412,6 +415,9 @@ int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
     } else if (request.version > HANDLE_VERSION_MAX) {
         /* Refuse the highest number: the next change must be able to have a higher version. */
         buf_printf(problem, "version: at most %" PRIu64, HANDLE_VERSION_MAX);
+        error = ERR_BAD_REQUEST;
+    } else if (!catalog_origins_are_valid(ensure->ensure->origins)) {
+        buf_append_text(problem, "origins: at most 32 KiB of names, each with a space after it");
         error = ERR_BAD_REQUEST;
     } else if (start_lacks_at(ensure->ensure->group_spec)) {
         buf_append_text(problem, "start.at: missing; the other fields of start need it");
