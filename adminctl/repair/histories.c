@@ -39,8 +39,9 @@ enum history_verdict histories_compare(const struct history_facts *facts)
         return loses_nothing ? HISTORY_BEHIND : HISTORY_DIVERGED;
     }
     if (is_equal || (is_unknown && (facts->saved_was_here || facts->own_is_restored))) {
-        bool has_own = facts->own_end > facts->saved_end && !facts->own_is_restored;
-        return has_own ? HISTORY_AHEAD : HISTORY_SAME;
+        bool may_have_own = facts->own_end > facts->saved_end ||
+                            (is_unknown && !facts->own_is_empty && !facts->own_is_uploaded);
+        return may_have_own && !facts->own_is_restored ? HISTORY_AHEAD : HISTORY_SAME;
     }
     return facts->own_is_restored ? HISTORY_BEHIND : HISTORY_DIVERGED;
 }

@@ -36,7 +36,7 @@ struct history_facts {
 
 enum history_verdict {
     HISTORY_SAME,
-    HISTORY_AHEAD,  /* the stream has had all records of the copy, and has records of its own */
+    HISTORY_AHEAD,  /* the stream has had all records of the copy, and may have more */
     HISTORY_BEHIND, /* the copy can replace the stream, and has more */
     HISTORY_DIVERGED,
 };

@@ -255,8 +255,7 @@ static int compare_stream(struct left_behind *self, struct pairing *pairing)
     if (result == 0) {
         note_verdict(pairing, &facts);
         pairing->has_later_groups =
-            histories_compare(&facts) != HISTORY_DIVERGED && !self->is_last_owner &&
-            !self->is_source_of_former &&
+            histories_compare(&facts) != HISTORY_DIVERGED && !self->takes_nothing && !self->is_last_owner && !self->is_source_of_former &&
             (has_same_id(pairing) || pairing->saved->time_us > own->created_us);
     }
     return result;
@@ -379,6 +378,8 @@ static int compare_all(struct left_behind *self)
         if (self->is_source_of_former) {
             each->family->lacks_records = each->family->has_records;
             obstruct(each->family, "a cluster that was restored from this one has added records");
+        } else if (self->takes_nothing) {
+            obstruct(each->family, "the store has newer records or streams");
         } else if (family_is_taken(each->family) && pairing_is_live(each) &&
                    !each->own->stream->spec->restoring) {
             result = check_restorable(self, each);

@@ -29,7 +29,7 @@ static void comparison_release(struct comparison *self)
 static bool has_newer_catalogue(const struct left_behind *found)
 {
     const struct lost_copy *copy = found->live.copies[0];
-    if (copy->error != 0 || copy->list == NULL || found->is_last_owner || found->has_given_up) {
+    if (copy->error != 0 || copy->list == NULL || found->is_last_owner || found->has_given_up || found->takes_nothing) {
         return false;
     }
     return found->wish.is_own ? copy->revision > found->census.revision

@@ -163,6 +163,13 @@ static bool takes_groups(const struct pairing *pairing)
            spec->frozen == 0;
 }
 
+static uint64_t has_nothing(void *ud, struct span target)
+{
+    (void) ud;
+    (void) target;
+    return 0;
+}
+
 /* A group never goes back, and never passes a message whose outputs may be missing here. */
 static int take_group(struct ctl *inside, const struct pairing *pairing, struct backup_group *group)
 {
@@ -176,7 +183,7 @@ static int take_group(struct ctl *inside, const struct pairing *pairing, struct 
     if (error != 0 && error != ERR_NOT_FOUND) {
         return ask_explain(inside, error, refusal, "compare a group with the store");
     }
-    uint64_t safe = rewind_floor(buf_span(&pairing->saved->outbox), group->id, NULL, NULL);
+    uint64_t safe = rewind_floor(buf_span(&pairing->saved->outbox), group->id, has_nothing, NULL);
     group->position = min_u64(min_u64(group->position, safe), pairing->own_end - 1);
     if (error == 0 && (answer->group == NULL || answer->group->floor >= group->position)) {
         return 0;

@@ -23,11 +23,14 @@ enum { LOOK_MS = 50, FENCE_MS = 120000, OWNER_BYTES = 80, OWNER_MARK_BYTES = 53 
 
 static bool given_sure;
 static bool given_loss;
+static bool given_nothing;
 static const char *given_file;
 static const struct option_spec store_take_over_specs[] = {
     {"yes", 'y', OPTION_FLAG, &given_sure, NULL, "the other cluster does not need the store"},
     {"key", 0, OPTION_TEXT, &given_file, "FILE", "what `adminctl store key` has printed"},
     {"accept-loss", 0, OPTION_FLAG, &given_loss, NULL, "give up what cannot be taken"},
+    {"take-nothing", 0, OPTION_FLAG, &given_nothing, NULL,
+     "with --accept-loss: give up all that only the store has"},
 };
 
 struct taking {
@@ -113,7 +116,7 @@ static int take_newer(struct taking *self, const Railgun__StoreRestored *restore
     struct left_behind found = {.ctl = self->ctl,
                                 .masters = buf_span(&self->keys),
                                 .former = self->former,
-                                .restored = restored,
+                                .restored = restored, .takes_nothing = given_nothing,
                                 .is_last_owner = self->is_last_owner,
                                 .uploads = self->uploads};
     LOCAL_BUF(losses);
@@ -205,6 +208,9 @@ static int store_take_over(struct ctl *ctl)
         return ctl_usage("store take-over: make sure that no other cluster needs this store, then "
                          "add --yes");
     }
+    if (given_nothing && !given_loss) {
+        return ctl_usage("store take-over: --take-nothing needs --accept-loss");
+    }
     struct taking self = {.ctl = ctl};
     LOCAL_MESSAGE(Railgun__ClusterOk, prepared);
     bool awaits_repair = false;
@@ -221,7 +227,7 @@ static int store_take_over(struct ctl *ctl)
 }
 
 const struct command take_over_commands[] = {
-    {.usage = "adminctl store take-over [URL] [--key FILE] [--accept-loss] --yes",
+    {.usage = "adminctl store take-over [URL] [--key FILE] [--accept-loss [--take-nothing]] --yes",
      .summary = "use a store that another cluster has used",
      .help = "Let this cluster store and delete objects in a store that another cluster uses, or a "
              "copy of this one. The other one then stores and deletes nothing there any more. "

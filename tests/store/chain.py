@@ -131,9 +131,9 @@ class Chain:
                 raise TimeoutError(f"waited in vain until {what}")
             time.sleep(0.1)
 
-    def take_over(self, node: Path) -> None:
+    def take_over(self, node: Path, *options: str) -> None:
         """Let this node use the store."""
-        self.run("store", "take-over", "--yes", node=node)
+        self.run("store", "take-over", "--yes", *options, node=node)
         self.wait("it uploads", lambda: "works" in self.run("store", "status", node=node).split())
 
     def ship(self, node: Path | None = None) -> None:
@@ -245,7 +245,7 @@ class Chain:
             self.run("pub", name[1], "drill", node=self.spare, name=name)
         self.ship(self.spare)
         self.run("down", node=self.spare)
-        self.take_over(self.node)
+        self.take_over(self.node, "--accept-loss")  # gives up the drill's records
         for name, stream in self.streams.items():
             stream.ids.append(own[name])
 

@@ -135,3 +135,33 @@ TEST_WITHIN(a_large_record_crosses_a_slow_link_once, 300)
     ck_assert_uint_lt(sent_bytes(&cluster) - before, 4 * RECORD);
     cluster_close(&cluster);
 }
+
+/* The missing entries are few, and cross the link in about fifteen seconds. */
+TEST_WITHIN(a_node_may_stop_only_when_a_slow_replica_can_take_its_place, 300)
+{
+    struct cluster cluster;
+    if (!begin(&cluster)) {
+        return;
+    }
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "node", "drain", "3"), 0);
+    for (int i = 0; i < 2; i++) {
+        links_cut(&cluster, i, 2, true);
+    }
+    ck_assert_int_eq(cluster_shell(&cluster, 0,
+                                   "head -c 250000 /dev/urandom >$D/record; for i in $(seq 16); "
+                                   "do $A pub s --whole --file $D/record || exit 1; done"),
+                     0);
+    for (int i = 0; i < 2; i++) {
+        links_slow(&cluster, i, true);
+        links_cut(&cluster, i, 2, false);
+    }
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 0, "node", "undrain", "3") == 0, LONG));
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 0, "cluster", "status") == 0, 2 * LONG));
+    /* Four of these records are the megabyte that a replica may always lack. */
+    ck_assert_uint_le(
+        number_from(&cluster, 0,
+                    "$A -o json stream info s | "
+                    "sed -n 's/.*\"entries_behind\": \\([0-9]*\\).*/\\1/p' | sort -rn"),
+        5);
+    cluster_close(&cluster);
+}

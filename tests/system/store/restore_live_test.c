@@ -21,7 +21,7 @@ static const char FUNCTIONS[] =
     "field() { awk -v key=$1 '$1 == key { print $2 }'; }; "
     "id() { ${C:-$A} stream info $1 | field stream_id; }; "
     "copy() { echo $S/catalogue/$(${C:-$A} status | field cluster); }; "
-    "take() { ${C:-$A} store take-over --yes $1; until [ -f $(copy).2 ] && "
+    "take() { ${C:-$A} store take-over --yes $@; until [ -f $(copy).2 ] && "
     "${C:-$A} store status | grep -q '^state *works'; do sleep 0.1; done; }; "
     "is() { [ \"$(\"${@:2}\" | xargs)\" = \"$1\" ]; }; "
     "ends() { local code=0; \"${@:2}\" > $a/out 2>&1 || code=$?; cat $a/out >&2; [ $code = $1 ]; "
@@ -65,7 +65,7 @@ TEST_WITHIN(a_drill_does_not_change_what_is_restored_and_shredding_removes_its_o
 {
     play("", "$A stream ensure s; $A pub s real; ship; "
              "up $B; C=$B restore; C=$B take; $B pub s drill; $B stream ensure test; C=$B ship; "
-             "$B down; take; ship; "
+             "$B down; ends 4 $A store take-over --yes; said 'was restored'; take --accept-loss; ship; "
              "lose; restore; is real $A read s; ends 3 $A stream info test; "
              "take; $A stream purge s --yes s; ship; lose; restore; take; "
              "family=$(id s | tr -d - | head -c 16); $A stream delete s --yes s --shred; "
@@ -105,7 +105,7 @@ TEST_WITHIN(a_drill_with_a_copy_of_the_disk_does_not_change_what_is_restored, 30
     play("", "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
              "up $B; C=$B take; $B pub s drill; C=$B ship; $B down; rm -rf $S/r; "
              "newest() { ls $S/h/*/*.rgh | tail -1; }; theirs=$(newest); up $A; "
-             "ends 4 $A store take-over --yes; said 'it has records'; take --accept-loss; "
+             "take --accept-loss --take-nothing; "
              "for i in $(seq 300); do [ $(newest) = $theirs ] || break; sleep 0.2; done; "
              "lose; restore; is real $A read s");
 }
@@ -116,7 +116,7 @@ TEST_WITHIN(a_restore_names_recent_changes_that_may_be_of_a_copy_of_the_disk, 30
 {
     play(SHORT_LAG, "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
                     "up $B; C=$B take; $B pub s drill; uploaded $b; $B down; "
-                    "up $A; take --accept-loss; ship; lose; "
+                    "up $A; take --accept-loss --take-nothing; ship; lose; "
                     "if restore 2> $a/out; then is real $A read s; "
                     "else said 'of a copy of the cluster'; fi");
 }
@@ -250,8 +250,7 @@ TEST_WITHIN(a_take_over_hides_no_records_that_only_the_store_has, 300)
     play("", SNAPSHOTS
          "back() { put_back $1; $A stream repair --all --accept-loss; }; "
          "$A store unset; $A stream ensure s; $A pub s 1; snapshot old; up $A; take dir:$S; "
-         "$A pub s 2; ship; back old; ends 4 $A store take-over dir:$S --yes; "
-         "ends 4 $A store take-over --yes; snapshot again; back again; take; "
+         "$A pub s 2; ship; back old; take dir:$S; "
          "is '1 2' $A read s; "
          /* other records at the same offsets */
          "ship; snapshot two; up $A; take; $A pub s 3; ship; $A down; rm -r $a/data; "

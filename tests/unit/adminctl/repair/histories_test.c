@@ -76,3 +76,64 @@ TEST(records_that_the_kept_replica_has_removed_are_no_other_history)
     ck_assert_uint_eq(part(8, OFFSETS, 5, (struct times){3, 0, {0}}), UINT64_MAX);
     ck_assert_uint_eq(part(8, OFFSETS, 10, (struct times){3, 0, {0}}), 8);
 }
+
+/* --- a stream and its copy in the store --- */
+
+enum { ENDS = 6 };
+
+/* Both have the same records before `fork`, and have removed those before their first offsets. */
+struct pair {
+    uint64_t fork, own_first, own_end, saved_first, saved_end;
+};
+
+/* Each bit of `proofs` lets the caller know one fact, if it is true. */
+static struct history_facts facts_of(const struct pair *pair, unsigned proofs)
+{
+    uint64_t last = (pair->own_end < pair->saved_end ? pair->own_end : pair->saved_end) - 1;
+    bool is_readable = last >= pair->own_first && last >= pair->saved_first;
+    return (struct history_facts){
+        .own_end = pair->own_end,
+        .saved_end = pair->saved_end,
+        .last_common = last != 0 && !is_readable ? HISTORY_UNKNOWN
+                       : last < pair->fork       ? HISTORY_EQUAL
+                                                 : HISTORY_OTHER,
+        .own_is_empty = pair->own_first == pair->own_end,
+        .own_is_restored = (proofs & 1) != 0 && pair->own_end == pair->fork,
+        .own_is_uploaded = (proofs & 2) != 0 && pair->own_end == pair->fork,
+        .saved_was_here = (proofs & 4) != 0 &&
+                          (pair->saved_end == pair->fork || pair->saved_first == pair->saved_end)};
+}
+
+static void check_pair(const struct pair *pair, unsigned proofs)
+{
+    struct history_facts facts = facts_of(pair, proofs);
+    enum history_verdict verdict = histories_compare(&facts);
+    bool keeps_own = pair->own_end > pair->fork && pair->own_first < pair->own_end;
+    bool keeps_saved = pair->saved_end > pair->fork && pair->saved_first < pair->saved_end;
+    bool is_replaceable = verdict == HISTORY_BEHIND || verdict == HISTORY_SAME;
+    bool hides_copy = verdict == HISTORY_AHEAD || verdict == HISTORY_SAME;
+    bool has_forked = pair->own_end > pair->fork && pair->saved_end > pair->fork;
+    ck_assert(!(hides_copy && keeps_saved));
+    ck_assert(!(is_replaceable && keeps_own));
+    if (!has_forked && (facts.last_common != HISTORY_UNKNOWN || proofs == 7)) {
+        ck_assert_int_eq(verdict, pair->saved_end > pair->own_end   ? HISTORY_BEHIND
+                                  : pair->saved_end < pair->own_end ? HISTORY_AHEAD
+                                                                    : HISTORY_SAME);
+    }
+}
+
+TEST(no_verdict_loses_a_record_of_either_side_and_one_history_is_never_refused)
+{
+    for (unsigned number = 0; number < ENDS * ENDS * ENDS * ENDS * ENDS; number++) {
+        uint64_t digits[5];
+        for (unsigned i = 0, rest = number; i < 5; i++, rest /= ENDS) {
+            digits[i] = rest % ENDS + 1;
+        }
+        struct pair pair = {digits[0], digits[1], digits[2], digits[3], digits[4]};
+        bool is_possible = pair.own_first <= pair.own_end && pair.saved_first <= pair.saved_end &&
+                           pair.fork <= pair.own_end && pair.fork <= pair.saved_end;
+        for (unsigned proofs = 0; is_possible && proofs < 8; proofs++) {
+            check_pair(&pair, proofs);
+        }
+    }
+}

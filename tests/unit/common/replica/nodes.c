@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/raft/message.h"
@@ -356,7 +357,12 @@ int node_propose(struct nodes *self, unsigned number, uint64_t *ret_index)
 {
     uint64_t bytes[40] = {++self->next_value}; /* some of the values are large */
     size_t size = self->next_value % 10 == 0 ? sizeof(bytes) : sizeof(bytes[0]);
-    struct payload *payload = payload_copy(span_make(bytes, size));
+    LOCAL_BUF(content);
+    buf_append(&content, span_make(bytes, size));
+    while (content.size < self->large_bytes) {
+        buf_append_byte(&content, 0);
+    }
+    struct payload *payload = payload_copy(buf_span(&content));
     struct slice slice = {payload, payload_span(payload)};
     int error = replica_propose(self->node[number].replica, KIND, bytes[0], 1, bytes[0] + 1, &slice,
                                 ret_index);

@@ -60,6 +60,7 @@ struct nodes {
     uint64_t value_at[NODES_ENTRIES];
     uint64_t last;
     uint64_t next_value;
+    size_t large_bytes; /* not 0: the size of each proposed entry */
     uint64_t queue_bytes_max;
 };
 
