@@ -20,7 +20,7 @@ from .ledger import Ledger, Promises, give_chance
 from .maintenance import succeed
 from .nodes import Node
 from .queues import RELAY
-from .routes import DELAY_S, UNUSED_S
+from .routes import DELAY_S, MOVING, UNUSED_S
 from .verdict import Law, NotYet, Refused, eventually, expect, require
 from .world import DAY_S, World
 
@@ -81,7 +81,7 @@ class Recovery:
     def move(self) -> None:
         """Make the server move messages: workers reject or commit them, and delays end."""
         world, ledger = self.world, self.ledger
-        for step in world.dice.choice(["w", "t", "wt", "wt", "wtw"]):
+        for step in world.dice.choice(["w", "t", "wt", "wt", "wt", "wtw"]):
             if step == "w":
                 ledger.work(route for route in ledger.routes if route.server_moves)
                 ledger.let_run()
@@ -117,6 +117,8 @@ class Recovery:
     def cut_uploads(self) -> None:
         """Messages move while only some nodes upload. Then all nodes fail."""
         world = self.world
+        self.ledger.add(world.dice.sample(MOVING, 6))
+        self.ledger.send(5)
         if maybe(world, 0.3):  # a stream with over 1 MB of new records is uploaded on its own
             large = world.dice.choice(self.ledger.routes)
             large.body_bytes = limits.LARGE_BYTES
