@@ -299,6 +299,17 @@ def cluster_is_lost(way: Recovery) -> None:
     way.operate("store", "take-over", "--yes")
 
 
+def insist_on_take_over(node: Node, *url: str) -> None:
+    """It may ask before it deletes a user. Then the operator deletes that user."""
+    try:
+        node.insist("store", "take-over", *url, "--yes")
+    except Refused as refusal:
+        if "user 'leaver'" not in str(refusal):
+            raise
+        node.insist("user", "delete", "leaver", "--yes", "leaver")
+        node.insist("store", "take-over", *url, "--yes")
+
+
 def take_over(way: Recovery, *url: str) -> None:
     """It takes what the store has. Only if this cluster has other records, it may refuse."""
     world, ledger = way.world, way.ledger
@@ -307,7 +318,7 @@ def take_over(way: Recovery, *url: str) -> None:
         ledger.offer()
         ledger.let_run(1)
     try:
-        world.node.insist("store", "take-over", *url, "--yes")
+        insist_on_take_over(world.node, *url)
     except Refused:
         if not has_diverged:
             raise
