@@ -10,6 +10,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 
+#include "frontd/catalog/kinds.h"
 #include "frontd/kafka/records.h"
 #include "frontd/stream/ends.h"
 #include "frontd/stream/to_logd.h"
@@ -638,8 +639,9 @@ static void tick(struct wheel_timer *timer, void *ud)
     const struct catalog_stream *stream = NULL;
     bool has_changed = self->streams_serial != catalog_streams_serial(catalog);
     self->streams_serial = catalog_streams_serial(catalog);
-    for (size_t at = 0; has_changed && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
-        if (span_is(stream->name, KAFKA_TXN_TABLE) && stream_spec_view(stream->spec).per_key == 1) {
+    for (size_t at = 0; has_changed && (stream = catalog_walk_kind(catalog, STREAMS_OF_TRANSACTIONS,
+                                                                   &at)) != NULL;) {
+        if (stream_spec_view(stream->spec).per_key == 1) {
             (void) table_of(self, stream); /* the next loop uses it */
         }
     }

@@ -8,6 +8,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 
+#include "frontd/catalog/kinds.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/spec_rights.h"
 
@@ -18,11 +19,7 @@ _Static_assert(ENSURE__NAME == DESCRIBE__NAME && DELETE__NAME == DESCRIBE__NAME 
 
 static const struct catalog_stream *next_mirror(const struct catalog *catalog, size_t *cursor)
 {
-    const struct catalog_stream *stream;
-    do {
-        stream = catalog_walk_streams(catalog, cursor);
-    } while (stream != NULL && !stream->is_mirror);
-    return stream;
+    return catalog_walk_kind(catalog, STREAMS_OF_MIRRORS, cursor);
 }
 
 /* It also differs after the mirror was deleted and created again. */
