@@ -13,6 +13,7 @@
 #include "common/base/name.h"
 #include "common/base/search.h"
 #include "common/gateways/gateway_state.h"
+#include "common/gateways/kafka_txn.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -20,6 +21,7 @@
 
 #include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/exchanges.h"
+#include "frontd/catalog/kinds.h"
 #include "frontd/catalog/observer.h"
 #include "frontd/catalog/subjects.h"
 
@@ -46,10 +48,11 @@ struct catalog {
     struct hash *by_path;        /* streams that are not deleted */
     struct hash *by_id;          /* the same */
     struct hash *deleted;        /* by path: the stream with this name that was deleted last */
-    struct hash64 *groups;       /* table of struct group by ID; owns them */
-    struct hash64 *pushes;       /* some of them: see catalog_walk_pushes */
-    struct hash *namesakes;      /* one group for each path */
-    size_t deleted_group_count;  /* the groups of deleted streams */
+    struct hash64 *of_kind[STREAM_KINDS]; /* by log group */
+    struct hash64 *groups;                /* table of struct group by ID; owns them */
+    struct hash64 *pushes;                /* some of them: see catalog_walk_pushes */
+    struct hash *namesakes;               /* one group for each path */
+    size_t deleted_group_count;           /* the groups of deleted streams */
     uint64_t streams_serial;
     uint64_t copied_serial;
     catalog_stream_fn *on_stream;
@@ -82,6 +85,9 @@ struct catalog *catalog_new(void)
     self->by_id = hash_new();
     self->deleted = hash_new();
     self->by_log_group = hash64_new();
+    for (unsigned i = 0; i < STREAM_KINDS; i++) {
+        self->of_kind[i] = hash64_new();
+    }
     self->groups = hash64_new();
     self->pushes = hash64_new();
     self->namesakes = hash_new();
@@ -209,6 +215,9 @@ static void stream_announce(struct catalog *self, struct stream *stream, bool ha
 static void stream_unname(struct catalog *self, struct stream *stream)
 {
     self->deleted_group_count -= stream->view.deleted_us != 0 ? stream->view.group_count : 0;
+    for (unsigned i = 0; i < STREAM_KINDS; i++) {
+        (void) hash64_remove(self->of_kind[i], stream->view.log_group); /* it may be absent */
+    }
     if (hash_get(self->by_path, stream->path) == stream) {
         stream_announce(self, stream, false);
         (void) hash_remove(self->by_path, stream->path);
@@ -223,6 +232,18 @@ static void stream_unname(struct catalog *self, struct stream *stream)
 
 static void stream_name(struct catalog *self, struct stream *stream)
 {
+    bool lives = stream->view.deleted_us == 0;
+    const bool is_of_kind[STREAM_KINDS] = {
+        [STREAMS_DELETED] = !lives,
+        [STREAMS_OF_MIRRORS] = lives && stream->view.is_mirror,
+        [STREAMS_OF_TRANSACTIONS] = lives && span_is(stream->view.name, KAFKA_TXN_TABLE),
+        [STREAMS_WITH_EPOCHS] = lives && stream_spec_view(stream->view.spec).epochs_above != 0,
+    };
+    for (unsigned i = 0; i < STREAM_KINDS; i++) {
+        if (is_of_kind[i]) {
+            (void) hash64_put(self->of_kind[i], stream->view.log_group, stream); /* it is new */
+        }
+    }
     if (stream->view.deleted_us != 0) {
         (void) hash_put(self->deleted, stream->path, stream); /* replaces an earlier one */
         self->deleted_group_count += stream->view.group_count;
@@ -263,6 +284,9 @@ void catalog_destroy(struct catalog **self)
     hash_destroy(&catalog->by_id);
     hash_destroy(&catalog->deleted);
     hash64_destroy(&catalog->by_log_group);
+    for (unsigned i = 0; i < STREAM_KINDS; i++) {
+        hash64_destroy(&catalog->of_kind[i]);
+    }
     hash64_destroy(&catalog->groups);
     catalog_exchanges_destroy(&catalog->exchanges);
     dead_sources_destroy(&catalog->dead_sources);
@@ -632,16 +656,16 @@ const struct catalog_stream *catalog_find_deleted(const struct catalog *self,
     return stream_find(self->deleted, namespace_, name);
 }
 
+const struct catalog_stream *catalog_walk_kind(const struct catalog *self, enum stream_kind kind,
+                                               size_t *cursor)
+{
+    const struct stream *stream = hash64_next(self->of_kind[kind], cursor);
+    return stream != NULL ? &stream->view : NULL;
+}
+
 const struct catalog_stream *catalog_next_deleted(const struct catalog *self, size_t *cursor)
 {
-    const struct stream *stream;
-    bool has_some = hash_count(self->by_path) < hash64_count(self->by_log_group);
-    while (has_some && (stream = hash64_next(self->by_log_group, cursor)) != NULL) {
-        if (stream->view.deleted_us != 0) {
-            return &stream->view;
-        }
-    }
-    return NULL;
+    return catalog_walk_kind(self, STREAMS_DELETED, cursor);
 }
 
 const struct catalog_stream *catalog_walk_streams(const struct catalog *self, size_t *cursor)

@@ -11,6 +11,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 
+#include "frontd/catalog/kinds.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/room.h"
 #include "frontd/kafka_groups/empty.h"
@@ -341,7 +342,8 @@ static void skip_lost_generations(struct handover *self)
     const struct catalog_stream *stream = NULL;
     bool has_changed = self->streams_serial != catalog_streams_serial(catalog);
     self->streams_serial = catalog_streams_serial(catalog);
-    for (size_t at = 0; has_changed && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+    for (size_t at = 0;
+         has_changed && (stream = catalog_walk_kind(catalog, STREAMS_WITH_EPOCHS, &at)) != NULL;) {
         if (!span_equal(stream->namespace_, self->namespace_)) {
             continue;
         }

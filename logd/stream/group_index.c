@@ -50,6 +50,13 @@ void group_index_unload(struct hash64 *self, uint64_t group_id)
 
 void group_index_forget(struct hash64 *self, const struct hash64 *streams)
 {
+    bool has_groups = false; /* usually the catalogue has deleted them all */
+    HASH64_EACH (const struct stream, stream, streams) {
+        has_groups |= stream->groups_known != 0;
+    }
+    if (!has_groups) {
+        return;
+    }
     HASH64_EACH (const struct placed, placed, self) {
         if (hash64_get(streams, placed->stream->log_group) != NULL) {
             group_index_remove(self, placed->group_id);
