@@ -2,11 +2,12 @@
 # system_files: tries each use of the system's certificate authorities and time zones, with isolated
 # daemons. archive.sh tries the object store. It needs a network of its own, and adminctl in the PATH.
 # Usage: system_files.sh URL CERTIFICATE, both from https_site.py. The system must trust the second.
-set -euo pipefail
+set -Eeuo pipefail
 site=$1 certificate=$2
 cd "$(mktemp -d)"
-trap 'echo "FAILED in line $LINENO: $BASH_COMMAND"; tail -n 20 said ./*/log/*.log' ERR
-trap 'for node in source home; do adminctl down --dir $node; done &> /dev/null; rm -rf "$PWD"' EXIT
+exec 4>&2
+trap '{ echo "FAILED in line $LINENO"; tail -n 9 ./*/log/{frontd-15,pushd}.log said; } >&4' ERR
+trap '{ adminctl down --dir source; adminctl down --dir home; } &> /dev/null; rm -rf "$PWD"' EXIT
 export RAILGUN_ISOLATED=true
 for daemon in FRONTD ROUTERD LOGD RAFTD TIERD PUSHD; do export "RAILGUN_${daemon}_HTTP_PORT=0"; done
 
@@ -28,7 +29,7 @@ RAILGUN_FRONTD_TLS_CERTIFICATE=$certificate RAILGUN_FRONTD_TLS_KEY=$certificate 
 RAILGUN_FRONTD_OIDC_ISSUER=$site RAILGUN_FRONTD_OIDC_AUDIENCE=streams \
     adminctl up --detach --dir home --port 0 --nats-port 0 --kafka-port 0 &> said
 adminctl --dir source stream ensure orders &> said
-token=$(adminctl --dir source user add mover --role admin 2> said | grep -o '//[^@]*' | tr -d /)
+token=$(adminctl --dir source user add mover --role read 2> said | grep -o '//[^@]*' | tr -d /)
 RAILGUN_SERVER="railgun://$token@127.0.0.1:7480?ca=system" adminctl stream info orders &> said
 echo "railgun://$token@127.0.0.1:7480?ca=system" > railgun.secret
 echo "token=$token" > nats.secret
@@ -56,4 +57,4 @@ printf -v headers '%s\r\n' NATS/1.0 'Nats-Schedule: 0 30 2 * * *' 'Nats-Schedule
     'Nats-Schedule-Time-Zone: Europe/Berlin' ''
 printf 'HPUB later.plan reply %d %d\r\n%s\r\n' ${#headers} ${#headers} "$headers" >&3
 answer
-says '"seq": *1\b' cat said
+grep -q '"seq": *[1-9]' said

@@ -186,7 +186,8 @@ def test_an_ended_queue_leaves_no_copy(node: Node) -> None:
     with channel_at(east) as channel:
         channel.queue_declare("deleted", durable=True)
         channel.queue_declare("brief", durable=True, auto_delete=True)
-        for queue in "deleted", "brief", "retry":
+        channel.queue_declare("emptied", durable=True)
+        for queue in "deleted", "brief", "emptied", "retry":
             channel.queue_bind(queue, "inner")
             send(channel, "", queue, b"old")
         west.mirror(east)
@@ -194,6 +195,8 @@ def test_an_ended_queue_leaves_no_copy(node: Node) -> None:
         with east.link.cut():
             channel.basic_cancel(channel.basic_consume("brief", print, auto_ack=True))
             channel.queue_delete("deleted")
+            channel.queue_purge("emptied")
+            channel.queue_delete("emptied")
             channel.queue_delete("retry")
             channel.queue_unbind("jobs", "inner")
             channel.queue_declare("retry", durable=True, arguments=QUEUES["retry"])

@@ -199,7 +199,8 @@ def test_a_refused_topic_uses_none_of_the_quota(node: Node) -> None:
     client = Client(node).log_in(user)
     assert errors(large=5) == [44] and errors(first=3, second=3) == [0, 44]
     client.send(admin.DeleteTopicsRequest[0](["first"], 60000)).receive()
-    assert errors(second=2) == [44] and errors(third=1) == [0]
+    assert errors(second=3) == [0]  # the deleted partitions give way
+    assert errors(third=2) == [44] and errors(fourth=1) == [0]
     wait_for(lambda: "QUOTA: too many partitions" in node.log())
 
 

@@ -108,7 +108,7 @@ TEST_WITHIN(quotas_limit_what_a_namespace_stores_and_survive_restarts, 180)
     node_expect(node, "$A quota set default --bytes 1G", OK);
     node_expect(node, "$A -N games pub orders x > /dev/null; $A -N games stream ensure more",
                 FAILED);
-    node_expect(node, "$A -N games stream ensure more 2>&1 | grep 'stream delete NAME --now'", OK);
+    node_expect(node, "$A -N games stream ensure more 2>&1 | grep 'as its quota allows'", OK);
     node_expect(node, "$A quota set gmes --streams 2 2>&1 | grep 'gmes.*no streams and no users'",
                 OK);
     node_expect(node, "! $A quota set games --streams 1 2>&1 | grep 'no streams'", OK);
