@@ -98,6 +98,7 @@ if grep -q 'name: gateway' "$dir/all.yaml"; then
 else
     echo "skipped: the chart's gateways and further daemons, which need helm"
 fi
+ctl 3 group ensure orders shop > /dev/null # before the kill, which may hit the catalogue's leader
 ctl 3 consume orders -g shop --idle 8s > "$dir/consumed" &
 consumer=$!
 seq 20000 | ctl 2 pub orders --once --rate 5000 > /dev/null &
