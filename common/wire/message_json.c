@@ -101,6 +101,14 @@ void message_json(struct buf *out, const ProtobufCMessage *message)
         if (value_size(field->type) == 0 || (!is_list && !field_is_set(message, field))) {
             continue;
         }
+        if (message->descriptor == &railgun__list_item__descriptor &&
+            (field->id == LIST_ITEM__OWES || field->id == LIST_ITEM__PARTS)) {
+            continue; /* only freezes and the lists of topics need these */
+        }
+        if (message->descriptor == &railgun__describe_ok__descriptor &&
+            field->id == DESCRIBE_OK__DIFFERING) {
+            continue; /* only a topic has that, and common/show describes topics */
+        }
         buf_printf(out, "%s\"%s\": ", separator, field->name);
         separator = ", ";
         if (is_list) {
