@@ -111,6 +111,23 @@ export async function backwards(search, info, high) {
 }
 
 /**
+ * Leave out the records whose key has a newer record in another partition of the topic.
+ * @param {Search} search @param {Message[]} records
+ */
+async function newestOfTopic({ name, signal }, records) {
+  const areNewest = await askEach(records, async ({ key, key_base64, partition, ts_us }) => {
+    if (!key || key.includes("\0")) { // no request can name this key
+      return !records.some((other) => other.key === key && other.key_base64 === key_base64 &&
+        Number(other.ts_us) > Number(ts_us));
+    }
+    const { found } = await read({ name, by: { key, last_per_key: "true" }, signal }, "first", 1,
+      Infinity);
+    return found[0]?.partition === partition;
+  });
+  return records.filter((_, i) => areNewest[i]);
+}
+
+/**
  * One page of several partitions, by time. `unread` has those in which the search gave up early.
  * @param {Search} search @param {string[]} streams @param {string} from no offset
  */
@@ -130,6 +147,7 @@ export async function across(search, streams, from) {
     const isAtEnd = sign < 0 ? part.low <= info.first_offset : part.high >= info.next_offset;
     return isAtEnd || part.found.length === PAGE ? [] : [partition];
   });
+  if (search.by.last_per_key) found = await newestOfTopic(search, found);
   return { found, unread: unread.flat() };
 }
 
