@@ -1,11 +1,12 @@
 """A consumer of a whole Kafka topic gets all records while the partitions' leaders change."""
 
+import json
 import re
 from contextlib import ExitStack
 from functools import partial
 
 from gateway_cluster import Cluster, enter_network
-from gateway_node import wait_for
+from gateway_node import Node, wait_for
 from rights_native import Link, decode
 from whole_topic_test import KEYS, SHIFT, Consumer, batch, grow, publish, read
 
@@ -50,12 +51,21 @@ def check(cluster: Cluster) -> None:
     assert set(read(Link(node, token), "orders")[0]) == set(seen) == {*before, *during, *after}
 
 
+def is_only_on_third(node: Node, stream: str) -> bool:
+    info = json.loads(node.adminctl("stream", "info", stream, "-o", "json"))
+    places = [(each["node"], each["leads"]) for each in info["replicas"]]
+    return places == [(3, True)] and not info["copying"] and not info.get("leaving")
+
+
 def check_lost_partition(cluster: Cluster) -> None:
     """The other partitions go on, also for a new consumer, and the lost one comes back."""
     node = cluster.nodes[0]
     token = re.findall(r"rgt1[^@]*", node.adminctl("user", "add", "lone", "--role=operator"))[0]
-    cluster.nodes[2].adminctl("stream", "ensure", "lone", "--replicas", "1")  # on that node
+    node.adminctl("stream", "ensure", "lone", "--replicas", "1")
+    node.adminctl("stream", "move", "lone", "--to", "3")
+    wait_for(partial(is_only_on_third, node, "lone"))
     grow(node, "lone", 3)
+    assert not is_only_on_third(node, "lone._p1") and not is_only_on_third(node, "lone._p2")
     link = Link(node, token)
     consumers = [Consumer(node, "lone", "early", token)]
 
