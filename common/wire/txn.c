@@ -11,7 +11,8 @@ static int refuse(int error, const char *problem, const char **ret_problem)
     return error;
 }
 
-/* `names` has the streams of the latest outputs. Only frontd makes more, each for another stream. */
+/* `names` has the streams of the latest outputs. Only frontd makes more, each for another
+ * stream. */
 static int read_output(struct txn *self, struct span bytes, struct span names[TXN_OUTPUTS_MAX],
                        const char **ret_problem)
 {

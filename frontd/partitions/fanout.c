@@ -1,5 +1,5 @@
-/* fanout: see private.h and job.h. Owns the queued frames and the jobs of a session. A later frame of the
- * client must never overtake a queued one. */
+/* fanout: see private.h and job.h. Owns the queued frames and the jobs of a session. A later frame
+ * of the client must never overtake a queued one. */
 #include "frontd/partitions/private.h"
 
 #include "common/base/invariant.h"

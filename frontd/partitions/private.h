@@ -187,8 +187,8 @@ struct placing {
     bool has_ids; /* these two: among the records with keys */
     bool has_tombstones;
 };
-/* Publish each record in its partition, and answer the client's `view`. `places` has the partitions;
- * NULL: those of the keys. */
+/* Publish each record in its partition, and answer the client's `view`. `places` has the
+ * partitions; NULL: those of the keys. */
 void publish_spread(struct fanout *fanout, const struct frame_view *view, const struct topic *topic,
                     struct publish_view publish, const uint32_t *places);
 /* Take the client's Publish if other partitions than those of its keys have to be asked first. */

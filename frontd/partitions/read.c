@@ -2,9 +2,9 @@
  * places in all partitions as a cursor.
  *
  * Reading goes in rounds. A survey asks all partitions where they end. Then they take turns with
- * their pages, until each has reached that end. For one key, each Read is a survey that fetches
- * the pages, too: only their times tell which partition has the oldest or the newest record.
- * With `last_per_key` for all keys, a page is then compared with the other partitions (newest.c). */
+ * their pages, until each has reached that end. For one key, each Read is a survey that fetches the
+ * pages, too: only their times tell which partition has the oldest or the newest record. With
+ * `last_per_key` for all keys, a page is then compared with the other partitions (newest.c). */
 #include "frontd/partitions/private.h"
 
 #include "frontd/stream/ends.h"

@@ -1,6 +1,6 @@
 /* topic_pause: a group that is paused in a whole Kafka topic is paused in new partitions, too.
- * raftd adds the group to them, but a pause is in each partition's log. So before the group gets its
- * first consumer in such a partition, frontd looks at the older ones. */
+ * raftd adds the group to them, but a pause is in each partition's log. So before the group gets
+ * its first consumer in such a partition, frontd looks at the older ones. */
 #ifndef FRONTD_STREAM_TOPIC_PAUSE_H
 #define FRONTD_STREAM_TOPIC_PAUSE_H
 

@@ -1,6 +1,6 @@
 /* fetches: which records of a queue a Kafka commit acknowledges. A commit names only an offset, and
- * a Fetch names no group. So the stream's leader compares them by client ID, to tell a consumer that
- * has worked up to an offset from one that has jumped there.
+ * a Fetch names no group. So the stream's leader compares them by client ID, to tell a consumer
+ * that has worked up to an offset from one that has jumped there.
  *
  * A *run* has consecutive fetches of one connection, so a jump begins a new run. Runs are only in
  * memory. The group's note has the last *committer*, and the end of what that has fetched. The log

@@ -34,7 +34,8 @@ static const char *first_tuned(const struct change *self, const char *prefix)
 }
 
 /* Does the request name this field with its default value, which `first_tuned` lets pass? A copy of
- * stored settings does so, too, but it has every field that begins with `prefix` and is not sparse. */
+ * stored settings does so, too, but it has every field that begins with `prefix` and is not
+ * sparse. */
 static bool asks_for_default(const struct change *self, unsigned field, const char *prefix)
 {
     unsigned count;
