@@ -50,8 +50,11 @@ static const struct conf_key logd_keys[] = {
     KEY("journal.reserve", CONF_SIZE, options.journal.reserve_bytes, "64M", MIB(1), MIB(1024),
         "Disk space held back for acknowledgements and deletions when the disk is full."),
     KEY("journal.disk_free", CONF_SIZE, options.journal.disk_free_min, "16M", 0, MIB(1 << 20),
-        "Disk space that stays free for the database. Publishes get STORAGE_FULL about two "
-        "journal files earlier."),
+        "Disk space that stays free for the database. Publishes get STORAGE_FULL if less than "
+        "this and the working room is free."),
+    KEY("journal.working_room", CONF_SIZE, options.journal.working_bytes, "4G", 0, MIB(4096),
+        "Most disk space held back for work that makes room on a full disk. logd takes 2.25 "
+        "journal files, or less on a small disk."),
     KEY("journal.release_interval", CONF_DURATION, options.release_ms, "1s", 10, 3600000,
         "Interval between searches for unused journal files."),
     KEY("history.seal", CONF_BOOL, options.seals, "true", 0, 0,
@@ -202,7 +205,8 @@ static struct logd_options logd_make_options(struct daemon_context *context)
     options.ud = context;
     logd_fit_to_disk(&options);
     options.journal.working_bytes =
-        working_room_bytes(&options.journal, small_disk_measure(options.data_dir));
+        min_u64(options.journal.working_bytes,
+                working_room_bytes(&options.journal, small_disk_measure(options.data_dir)));
     return options;
 }
 

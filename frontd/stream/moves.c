@@ -53,7 +53,7 @@ bool moves_allow_frame(const struct session *session, const struct frame_view *v
 
 bool moves_has_jobs(const struct catalog_stream *stream)
 {
-    return stream_spec_view(stream->spec).remove_acked;
+    return stream_spec_view(stream->spec).retention != RAILGUN__STREAM_SPEC__RETENTION__LIMITS;
 }
 
 uint64_t moves_spend(struct session *session, uint64_t bytes)

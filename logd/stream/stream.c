@@ -213,7 +213,8 @@ int stream_propose_shared(struct stream *self, uint8_t kind, const struct slice 
     }
     uint64_t ts_us = stream_stamp_us(self);
     /* The outputs take the place of jobs or timers. */
-    bool is_move = kind == LOG_KIND_TXN && (self->spec.remove_acked || self->spec.is_timers);
+    bool has_jobs = self->spec.retention != RAILGUN__STREAM_SPEC__RETENTION__LIMITS;
+    bool is_move = kind == LOG_KIND_TXN && (has_jobs || self->spec.is_timers);
     int error = (is_move ? replica_propose_move : replica_propose)(self->replica, kind, 0, 0, ts_us,
                                                                    payload, ret_index);
     if (error == 0) {

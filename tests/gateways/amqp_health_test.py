@@ -227,9 +227,9 @@ def test_dead_letters_are_listed_until_they_have_room(_: Node) -> None:
         return {queue["name"]: queue["dying"] for queue in queues}
 
     with full_with_one_dead_letter() as (node, _):
-        assert dying() == {"dead": 0, "jobs": 1}
+        assert dying() == {"bait": 0, "dead": 0, "jobs": 1}
         run("mount", "-o", "remount,size=400M", node.dir / "data/logd")
-        wait_for(lambda: dying() == {"dead": 0, "jobs": 0})
+        wait_for(lambda: dying() == {"bait": 0, "dead": 0, "jobs": 0})
 
 
 def main_with_own_mounts(names: dict[str, Any], *options: str) -> None:

@@ -189,7 +189,7 @@ def test_a_transaction_moves_jobs_on_a_full_disk(_: Node) -> None:
         node.adminctl("stream", "ensure", "logs")
         node.adminctl("pub", "in", "pear")
         fill(node, "logs")
-        node.adminctl("pipe", "in", "stage", "--count", "1", "--exec", "cat", "--to", "out")
+        node.adminctl("pipe", "in", "-g", "stage", "--count", "1", "--exec", "cat", "--to", "out")
         assert node.adminctl("read", "out").split() == ["pear"]
 
 
