@@ -1,7 +1,7 @@
 """callers: gives an operation to the server through one interface, and translates nothing else.
 
-An operation is a command of the libraries' drivers (tests/sdk/README.md). `purge`, `seek` and
-`delete_group` are the dashboard's buttons. A refusal raises Refused, with the error's native name.
+An operation is a command of the libraries' drivers (tests/sdk/README.md). A refusal raises
+Refused, with the error's native name.
 """
 
 from collections.abc import Iterator
@@ -18,6 +18,7 @@ from .verdict import Refused
 Fields = dict[str, Any]
 LIBRARIES = "c", "python", "asyncio", "node"
 OF_DASHBOARD = "purge", "seek", "delete_group"
+LACKING = {"python": ["purge"], "asyncio": ["purge"], "node": ["purge", "seek"]}  # no such call
 SETTINGS = {"dedup": "dedup.mode", "dlq_stream": "dlq.stream", "dlq_max_failed": "dlq.max_failed"}
 NOT_SETTINGS = "stream", "group", "version"
 
@@ -74,7 +75,7 @@ class Adminctl(Caller):
             ask(*{
                 "delete_stream": ("stream", "delete", stream, *yes),
                 "purge": ("stream", "purge", stream, *yes),
-                "seek": ("group", "seek", stream, group, f"--to={fields.get('to')}", *yes),
+                "seek": ("group", "seek", stream, group, f"--to={start_of(fields)}", *yes),
                 "delete_group": ("group", "delete", stream, group, *yes),
             }[op])
         return []
@@ -109,8 +110,10 @@ class Http(Caller):
             return [record["payload"] for record in found if "payload" in record]
         elif op == "consume":
             return self.consume(path, fields)
-        elif op in ("purge", "seek"):
-            self.change("POST", f"{path}/{op}", only(fields, "to", "keep"))
+        elif op == "purge":
+            self.change("POST", f"{path}/purge", only(fields, "keep"))
+        elif op == "seek":
+            self.change("POST", f"{path}/seek", {"to": start_of(fields)})
         else:
             self.change("DELETE", path, {})
         return []
@@ -165,7 +168,7 @@ class Library(Caller):
         self.name, self.driver = name, driver
 
     def offers(self, op: str) -> bool:
-        return op not in OF_DASHBOARD
+        return op not in LACKING.get(self.name, [])
 
     def call(self, op: str, fields: Fields) -> list[str]:
         try:

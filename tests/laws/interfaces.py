@@ -60,8 +60,9 @@ TRIALS = {
     "other_key": Trial("stream", "publish", record("a", "d", "a"), "DUPLICATE_MISMATCH"),
     # A queue loses no job unasked.
     "look": Trial("queue", "consume", group("look", start={"last": 1}, count=1), "", ["c"], 1),
-    "skip": Trial("queue", "seek", group("work", to="latest"), "DIFFERS"),
-    "seek": Trial("stream", "seek", group("work", to="latest"), changes=1),
+    "skip": Trial("queue", "seek", group("work", start="latest"), "DIFFERS"),
+    "seek": Trial("stream", "seek", group("work", start="latest"), changes=1),
+    "delete_group": Trial("stream", "delete_group", group("work"), changes=1),
     "purge": Trial("stream", "purge", {"keep": 0}, changes=1),
     # A topic's name means the whole topic.
     "all_settings": Trial("topic", "ensure_stream", LARGER, changes=3),
@@ -72,7 +73,7 @@ TRIALS = {
     "work": Trial("topic", "consume", group("work", count=3), gets=PAYLOADS, changes=3),
     "from_offset": Trial("topic", "read", {"start": {"offset": 1}, "count": 1}, "BAD_REQUEST"),
     "at_offset": Trial("topic", "publish", record("d", "a") | {"expect_offset": 2}, "BAD_REQUEST"),
-    "to_offset": Trial("topic", "seek", group("work", to=2), "BAD_REQUEST"),
+    "to_offset": Trial("topic", "seek", group("work", start={"offset": 2}), "BAD_REQUEST"),
     "purge_all": Trial("topic", "purge", {"keep": 0}, "BAD_REQUEST"),
     "delete_groups": Trial("topic", "delete_group", group("work"), "BAD_REQUEST"),
     "delete_all": Trial("topic", "delete_stream", {}, "BAD_REQUEST"),

@@ -342,6 +342,22 @@ static int do_delete_stream(void)
     return rg_stream_delete(client, text("stream"));
 }
 
+static int do_purge(void)
+{
+    return rg_stream_purge(client, text("stream"), &(struct rg_purge){.keep = number("keep")},
+                           NULL);
+}
+
+static int do_seek(void)
+{
+    return rg_group_seek(client, text("stream"), text("group"), start(), RG_GAP_ERROR, NULL);
+}
+
+static int do_delete_group(void)
+{
+    return rg_group_delete(client, text("stream"), text("group"));
+}
+
 static int publish(const struct rg_message *messages, size_t count)
 {
     struct rg_expect expect = {.next_offset = number("expect_offset")};
@@ -647,6 +663,9 @@ static int run_command(void)
         {"ensure_group", do_ensure_group},
         {"describe", do_describe},
         {"delete_stream", do_delete_stream},
+        {"purge", do_purge},
+        {"seek", do_seek},
+        {"delete_group", do_delete_group},
         {"publish", do_publish},
         {"publish_batch", do_publish_batch},
         {"publish_many", do_publish_many},

@@ -84,6 +84,7 @@ const streamOperations = (client) => ({
     return { first_offset: Number(info.firstOffset), next_offset: Number(info.nextOffset) };
   },
   delete_stream: (it) => client().stream(it.stream).delete(),
+  delete_group: (it) => client().stream(it.stream).deleteGroup(it.group),
   async publish(it) {
     const { payload, ...options } = { ...newRecord(it.message), ...conditions(it) };
     return { offset: Number(await client().stream(it.stream).publish(payload, options)) };

@@ -131,6 +131,12 @@ class Driver:
     async def delete_stream(self, line: Line) -> None:
         await done(self.stream(line).delete())
 
+    async def seek(self, line: Line) -> None:
+        await done(self.stream(line).seek_group(line["group"], start_of(line["start"])))
+
+    async def delete_group(self, line: Line) -> None:
+        await done(self.stream(line).delete_group(line["group"]))
+
     async def publish(self, line: Line) -> Line:
         return {"offset": await done(self.stream(line).publish(
             **record_of(line["message"])._asdict(), expect_offset=line.get("expect_offset")))}
