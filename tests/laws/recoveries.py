@@ -21,13 +21,18 @@ from .maintenance import succeed
 from .nodes import Node
 from .queues import RELAY
 from .routes import DELAY_S, MOVING, UNUSED_S
-from .verdict import Law, NotYet, Refused, eventually, expect, require
+from .verdict import Law, NotYet, Refused, eventually, expect, require, tolerating
 from .world import DAY_S, World
 
 PERISHABLE = "perishable.queue", "perishable.stream"  # their records expire, if a hold lets them
 HOLD_S = 2 * DAY_S
 ALARM_S = 3 * DELAY_S
 LIMITS = ["disk", "bytes"]
+
+
+def delete_user(node: Node) -> None:
+    with tolerating("NOT_FOUND"):  # an attempt without an answer may have deleted it
+        node.insist("user", "delete", "leaver", "--yes", "leaver")
 
 
 class Recovery:
@@ -70,7 +75,7 @@ class Recovery:
         """An older catalogue knows nothing of this."""
         self.ledger.add_some(1, 3, 6)
         self.live()
-        self.world.node.insist("user", "delete", "leaver", "--yes", "leaver")
+        delete_user(self.world.node)
         self.is_user_deleted = True
 
     def ship(self) -> Promises:
@@ -306,7 +311,7 @@ def insist_on_take_over(node: Node, *url: str) -> None:
     except Refused as refusal:
         if "user 'leaver'" not in str(refusal):
             raise
-        node.insist("user", "delete", "leaver", "--yes", "leaver")
+        delete_user(node)
         node.insist("store", "take-over", *url, "--yes")
 
 
