@@ -115,7 +115,8 @@ TEST_WITHIN(a_store_that_refuses_the_state_of_a_stream_fails_the_check_but_is_ta
     ck_assert_int_eq(shell(&place, "$O store check"), 5); /* because a restore would fail */
     RUN(&place, "{ $O store check 2>&1 || :; } | grep 'let the store give' && $O store set \"$U\"");
     ck_assert_int_eq(shell(&place, "restore"), 1);
-    RUN(&place, "$A store take-over \"$U\" --yes && $A pub a 2 && $A store ship --wait");
+    RUN(&place, "$A store take-over \"$U\" --yes --accept-loss && $A pub a 2 && "
+                "$A store ship --wait");
     place_close(&place);
 }
 
