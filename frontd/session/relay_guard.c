@@ -29,7 +29,9 @@ bool relay_guard_allows(struct session *session, const struct frame_view *view,
 {
     static const char detail[] = "the queues of this vhost need it. First delete them, or run: "
                                  "adminctl stream freeze " AMQP_RELAY_STREAM;
-    if (session->mirror != NULL || !ends_working_relay(session, what) ||
+    bool is_replaced = what->allow_data_loss && what->has_stream_id && /* by `store take-over` */
+                       (session->who.verbs & ACCESS_ROOT) != 0;
+    if (session->mirror != NULL || is_replaced || !ends_working_relay(session, what) ||
         !named_rules_have_queues(named_rules_of(session))) {
         return true;
     }

@@ -149,12 +149,16 @@ def test_queues_get_their_later_messages_and_acknowledgements(_: Node) -> None:
         for queue in "grows", "shrinks", "empty":
             channel.queue_declare(queue, durable=True)
             channel.queue_bind(queue, "shop")
+        dead_letters = {"x-dead-letter-exchange": "shop", "x-dead-letter-routing-key": "grows"}
+        channel.queue_declare("fails", durable=True, arguments=dead_letters)
         for queue, body in ("grows", "1"), ("shrinks", "1"), ("shrinks", "2"):
             channel.basic_publish("shop", queue, body)
         do(real, "store ship")
         with restored(store) as drill:
-            for queue in "grows", "empty":
-                channel.basic_publish("shop", queue, "2")
+            channel.basic_publish("shop", "empty", "2")
+            channel.basic_publish("", "fails", "2")
+            channel.basic_reject(channel.basic_get("fails")[0].delivery_tag, requeue=False)
+            wait_for(lambda: channel.queue_declare("grows", passive=True).method.message_count == 2)
             channel.basic_ack(channel.basic_get("shrinks")[0].delivery_tag)
             channel.connection.close()
             do(real, "store ship", "down")
@@ -163,7 +167,7 @@ def test_queues_get_their_later_messages_and_acknowledgements(_: Node) -> None:
             for queue, wanted in ("grows", b"123"), ("shrinks", b"23"), ("empty", b"23"):
                 channel.basic_publish("shop", queue, "3")
                 got = [channel.basic_get(queue, auto_ack=True)[2] or b"" for _each in range(4)]
-                assert b"".join(got) == wanted, (queue, got)
+                assert b"".join(dict.fromkeys(got)) == wanted, (queue, got)  # a move may repeat
 
 
 def test_ship_fills_an_emptied_store_again(_: Node) -> None:

@@ -181,7 +181,8 @@ static void restore(int count)
     check(&cluster, 0);
     ship(&old);
     check(&old, 0);
-    ck_assert_int_eq(shell(&cluster, 0, "$A store take-over --yes"), 0);
+    ck_assert_int_eq(shell(&cluster, 0, "$A store take-over --yes"), 4); /* both have published */
+    ck_assert_int_eq(shell(&cluster, 0, "$A store take-over --yes --accept-loss"), 0);
     ship(&cluster);
     check(&cluster, 0);
     cluster_close(&cluster);

@@ -19,18 +19,20 @@ TEST(a_follower_that_lacks_a_few_large_entries_is_not_caught_up_and_gets_no_lead
     struct nodes *nodes = nodes_new(1);
     nodes_found(nodes, 3);
     nodes_put(nodes, 1);
+    nodes_run(nodes, 2 * NODES_IDLE_US);
     unsigned leader = nodes_wait_leader(nodes);
     unsigned slow = leader % 3 + 1;
     struct replica *replica = nodes->node[leader].replica;
     nodes->drops_large[slow] = true;
-    nodes_put(nodes, 3);
-    ck_assert(is_caught_up(replica, slow));
     nodes->large_bytes = 100000;
     for (unsigned i = 0; i < 12; i++) {
         uint64_t index;
         ck_assert_int_eq(node_propose(nodes, leader, &index), 0);
-        nodes_run(nodes, 20000);
+        nodes_step(nodes);
+        nodes_step(nodes);
+        ck_assert(i != 0 || is_caught_up(replica, slow));
     }
+    nodes_step(nodes);
     ck_assert(!is_caught_up(replica, slow));
     ck_assert(!replica_keeps_up(replica, nodes->node[slow].id));
     ck_assert(is_caught_up(replica, slow % 3 + 1));
