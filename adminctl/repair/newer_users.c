@@ -92,30 +92,16 @@ static const char *find_change(const struct comparison *self, const Railgun__Use
         return NULL;
     }
     if (saved == NULL) {
-        return "the store's newer catalogue lacks this user, so it would be deleted here";
+        return "the store's newer catalogue lacks this user, so it is deleted";
     }
     for (size_t i = 0; i < own->n_tokens; i++) {
         if (own->tokens[i]->created_us < self->saved_us &&
             !has_token(saved, own->tokens[i]->token_id)) {
-            return "the store's newer catalogue lacks one of its tokens, which would be revoked";
+            return "the store's newer catalogue lacks one of its tokens, which is revoked";
         }
     }
     return has_same_rights(own, saved) ? NULL
-                                       : "it would get the rights in the store's newer catalogue";
-}
-
-int newer_users_put_losses(const struct left_behind *found, struct buf *out)
-{
-    struct comparison self = {0};
-    int result = compare(found, &self);
-    for (size_t i = 0; self.own != NULL && i < self.own->n_users; i++) {
-        const char *change = find_change(&self, self.own->users[i]);
-        if (change != NULL) {
-            buf_printf(out, "\n  user '%s': %s", self.own->users[i]->name, change);
-        }
-    }
-    comparison_release(&self);
-    return result;
+                                       : "it gets the rights in the store's newer catalogue";
 }
 
 static int replace_user(struct ctl *ctl, const struct comparison *self, const Railgun__User *own)
@@ -123,6 +109,7 @@ static int replace_user(struct ctl *ctl, const struct comparison *self, const Ra
     const Railgun__User *saved = users_find(self->saved, span_of(own->name));
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__DELETE_USER),
                                .user = own->name};
+    ctl_note("user '%s': %s", own->name, find_change(self, own));
     int result = ASK(ctl, &request, "delete a user that the store has changed", NULL);
     return result == 0 && saved != NULL ? lost_access_user(ctl, saved, UINT64_MAX) : result;
 }

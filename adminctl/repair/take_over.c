@@ -120,15 +120,12 @@ static int take_newer(struct taking *self, const Railgun__StoreRestored *restore
                                 .is_last_owner = self->is_last_owner,
                                 .uploads = self->uploads};
     LOCAL_BUF(losses);
-    LOCAL_BUF(users);
     bool is_complete = true;
     int result = left_behind_find(&found);
     if (result == 0) {
         left_behind_put_losses(&found, &losses);
-        result = newer_users_put_losses(&found, &users);
     }
-    if (result == 0 && losses.size + users.size != 0 && !given_loss) {
-        buf_append(&losses, buf_span(&users));
+    if (result == 0 && losses.size != 0 && !given_loss) {
         result = refuse(&found, buf_text(&losses));
     }
     if (result == 0 && losses.size != 0 && is_last) {

@@ -89,10 +89,7 @@ def test_a_drill_takes_all_that_came_later_and_fences_the_running_owner(_: Node)
         with restored(store) as drill:
             do(real, "user delete gone --yes gone", "user add late --role read")
             go_on(real)
-            refused = attempt(drill, "store take-over --yes")
-            assert refused.returncode == 4 and "user 'gone'" in refused.stderr
-            assert refused.stderr.count("\n  ") == 1, refused.stderr
-            do(drill, "store take-over --yes --accept-loss")
+            do(drill, "store take-over --yes")
             do(real, "pub s never")
             assert attempt(real, "store ship").returncode == 5
             users = do(drill, "user ls").split()
