@@ -78,15 +78,14 @@ static void choice_init(struct choice *self, struct room_maker *maker)
     *self = (struct choice){maker, .room = {may_end, self, .chosen = hash64_new()}};
 }
 
-/* Could one of the streams hold outputs that no report has shown yet? Outputs come from consumers
- * and timers. A queue ends only when it has none. */
+/* Could one of the streams hold outputs that no report has shown yet? They outlast their group.
+ * logd ends a queue only when it has none. */
 static bool needs_reports(struct room_maker *self, const struct hash64 *chosen)
 {
     bool has_reports = survey_reports(raftd_survey(self->raftd)) != NULL;
     uint64_t now_us = steady_us(raftd_steady(self->raftd));
     HASH64_EACH (const struct catalog_stream, stream, chosen) {
-        bool may_have = stream->group_count > (stream->spec.numbers[SPEC_STREAM_QUEUE] != 0) ||
-                        *spec_text(&stream->spec, SPEC_STREAM_TIMERS_OF) != '\0';
+        bool may_have = stream->spec.numbers[SPEC_STREAM_QUEUE] == 0 || stream->group_count > 1;
         if (may_have && (!has_reports || now_us < stream->deleted_steady_us + REPORTED_US)) {
             return true;
         }

@@ -113,6 +113,19 @@ TEST_WITH(stuck, a_deleted_source_goes_on_forwarding)
     stage_expect(stuck->client, "out", 2, 1, true);
 }
 
+TEST_WITH(stuck, a_deleted_source_gives_way_at_a_quota_only_after_its_outputs_have_left)
+{
+    struct node *node = stuck->node;
+    ck_assert_int_eq(NODE_CTL(node, &stuck->said, "quota", "set", "default", "--streams", "2"), 0);
+    EXPECT_OK(rg_group_delete(stuck->client, "in", "stage"));
+    EXPECT_OK(rg_stream_delete(stuck->client, "in"));
+    ck_assert_int_ne(NODE_CTL(node, &stuck->said, "stream", "ensure", "new"), 0);
+    stage_widen(stuck->client, "out");
+    ck_assert(WAIT_FOR(NODE_CTL(node, &stuck->said, "stream", "ensure", "new") == 0, STAGE_WAIT_S));
+    stage_expect(stuck->client, "out", 2, 1, true);
+    ck_assert_int_eq(rg_stream_undelete(stuck->client, "in", NULL), RG_ERR_NOT_FOUND);
+}
+
 TEST_WITH(stuck, outputs_for_a_target_that_is_removed_are_dropped_and_not_confirmed)
 {
     struct rg_stream_info old;
