@@ -255,7 +255,8 @@ static int compare_stream(struct left_behind *self, struct pairing *pairing)
     if (result == 0) {
         note_verdict(pairing, &facts);
         pairing->has_later_groups =
-            histories_compare(&facts) != HISTORY_DIVERGED && !self->takes_nothing && !self->is_last_owner && !self->is_source_of_former &&
+            histories_compare(&facts) != HISTORY_DIVERGED && !self->takes_nothing &&
+            !self->is_last_owner && !self->is_source_of_former &&
             (has_same_id(pairing) || pairing->saved->time_us > own->created_us);
     }
     return result;

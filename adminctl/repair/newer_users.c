@@ -29,7 +29,8 @@ static void comparison_release(struct comparison *self)
 static bool has_newer_catalogue(const struct left_behind *found)
 {
     const struct lost_copy *copy = found->live.copies[0];
-    if (copy->error != 0 || copy->list == NULL || found->is_last_owner || found->has_given_up || found->takes_nothing) {
+    if (copy->error != 0 || copy->list == NULL || found->is_last_owner || found->has_given_up ||
+        found->takes_nothing) {
         return false;
     }
     return found->wish.is_own ? copy->revision > found->census.revision
@@ -100,8 +101,7 @@ static const char *find_change(const struct comparison *self, const Railgun__Use
             return "the store's newer catalogue lacks one of its tokens, which is revoked";
         }
     }
-    return has_same_rights(own, saved) ? NULL
-                                       : "it gets the rights in the store's newer catalogue";
+    return has_same_rights(own, saved) ? NULL : "it gets the rights in the store's newer catalogue";
 }
 
 static int replace_user(struct ctl *ctl, const struct comparison *self, const Railgun__User *own)

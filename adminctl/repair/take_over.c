@@ -116,7 +116,8 @@ static int take_newer(struct taking *self, const Railgun__StoreRestored *restore
     struct left_behind found = {.ctl = self->ctl,
                                 .masters = buf_span(&self->keys),
                                 .former = self->former,
-                                .restored = restored, .takes_nothing = given_nothing,
+                                .restored = restored,
+                                .takes_nothing = given_nothing,
                                 .is_last_owner = self->is_last_owner,
                                 .uploads = self->uploads};
     LOCAL_BUF(losses);

@@ -300,7 +300,9 @@ int origins_unwrap(const struct origins *self, const struct origins_chained *cha
         /* Kafka's epochs begin with sequence 0, which follows the highest number. */
         bool has_gap = newest != 0 && chained->is_kafka && chained->after <= INT32_MAX;
         origin->number = origin->oldest = chained->number | (chained->is_kafka ? KAFKA_BIT : 0);
-        return (low == chained->oldest && !has_gap) || may_skip(self, producer, chained) ? 0 : ERR_WRONG_OFFSET;
+        return (low == chained->oldest && !has_gap) || may_skip(self, producer, chained)
+                   ? 0
+                   : ERR_WRONG_OFFSET;
     }
     uint32_t gap = (chained->after - (uint32_t) newest) & INT32_MAX; /* Kafka's have 31 bits */
     if (gap != 0 && gap <= INT32_MAX / 2 && may_skip(self, producer, chained)) {

@@ -223,7 +223,8 @@ def test_backups_and_restores_keep_dead_letters_and_renamed_streams_denied(_: No
         add_denied_user(node)
         add_denied_user(other)
         for name in "abc":
-            do(node, f"stream ensure secret.{name}", f"group ensure secret.{name} g --dlq dead-{name}")
+            do(node, f"stream ensure secret.{name}")
+            do(node, f"group ensure secret.{name} g --dlq dead-{name}")
         do(node, "group delete secret.a g --yes g", "stream delete secret.b --yes secret.b")
         do(node, "stream delete secret.a --yes secret.a", "stream undelete secret.a --as renamed")
         do(node, "stream ensure open", "store ship")

@@ -63,13 +63,14 @@ static void play(const char *settings, const char *story)
 
 TEST_WITHIN(a_drill_does_not_change_what_is_restored_and_shredding_removes_its_objects, 300)
 {
-    play("", "$A stream ensure s; $A pub s real; ship; "
-             "up $B; C=$B restore; C=$B take; $B pub s drill; $B stream ensure test; C=$B ship; "
-             "$B down; ends 4 $A store take-over --yes; said 'was restored'; take --accept-loss; ship; "
-             "lose; restore; is real $A read s; ends 3 $A stream info test; "
-             "take; $A stream purge s --yes s; ship; lose; restore; take; "
-             "family=$(id s | tr -d - | head -c 16); $A stream delete s --yes s --shred; "
-             "is '' find $S -type f -path \"*/$family*\"");
+    play("",
+         "$A stream ensure s; $A pub s real; ship; "
+         "up $B; C=$B restore; C=$B take; $B pub s drill; $B stream ensure test; C=$B ship; "
+         "$B down; ends 4 $A store take-over --yes; said 'was restored'; take --accept-loss; ship; "
+         "lose; restore; is real $A read s; ends 3 $A stream info test; "
+         "take; $A stream purge s --yes s; ship; lose; restore; take; "
+         "family=$(id s | tr -d - | head -c 16); $A stream delete s --yes s --shred; "
+         "is '' find $S -type f -path \"*/$family*\"");
 }
 
 /* The restored records are only in the store, so the keys are read from there. */
