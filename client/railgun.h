@@ -804,7 +804,7 @@ enum rg_watch_event_type {
     RG_WATCH_GROUP_DELETED = 17, /* a group was deleted because it was long unused */
     /* outputs for the inputs first..last wait, or `count` of them were dropped; detail: why */
     RG_WATCH_OUTPUT_ERROR = 18,
-    RG_WATCH_GRACE_ENDED = 19,  /* a deleted stream was removed early, because a disk is full */
+    RG_WATCH_GRACE_ENDED = 19,  /* a deleted stream was removed early, to make room */
     RG_WATCH_REMOVED = 20,      /* rg_stream_remove removed `count` records */
     RG_WATCH_TIMERS_RESET = 21, /* the date went back by hours; schedules continue from there */
 };

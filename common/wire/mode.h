@@ -65,8 +65,8 @@ struct cluster_set_back {
 
 /* Why a cluster is on hold (common/wire/hold.h), the strongest first. The numbers are stored. */
 enum hold_cause {
-    HOLD_RECOVERY = 0, /* `cluster recover`, or `node restored` on a lone node */
-    HOLD_OLD_COPY = 1, /* at its start, it has found that a copy of it uses its store */
+    HOLD_RECOVERY = 0, /* `cluster recover` */
+    HOLD_OLD_COPY = 1, /* `node restored` on a lone node, or a copy of it uses its store */
     HOLD_RESTORE = 2,  /* `restore`, from the store of another cluster */
     HOLD_REPLACED = 3, /* at its start, it has found that another cluster uses its store */
 };

@@ -79,7 +79,11 @@ if grep -q 'name: gateway' "$dir/all.yaml"; then
     podman exec railgun-0-frontd adminctl cert ca |
         HOSTS=$hosts bash tests/pods/clients.sh "$login" railgun.default.svc "${brokers[@]/%/:9092}"
     report $? "NATS, Kafka and AMQP clients get in through the service"
-    podman exec railgun-0-frontd adminctl cluster status -o json | jq -e '[.nodes[].machine] | sort == ["m0", "m1", "m2"]' > /dev/null
+    # shellcheck disable=SC2329 # called by wait_for: a new leader of the catalogue must hear from each node
+    has_machines() {
+        podman exec railgun-0-frontd adminctl cluster status -o json | jq -e '[.nodes[].machine] | sort == ["m0", "m1", "m2"]' > /dev/null
+    }
+    wait_for has_machines
     report $? "each node knows its machine"
     accepted() { curl -s -m 10 --noproxy '*' "$first:$1/metrics" | awk '/^railgun_connections_accepted_total/ {print $NF}'; }
     # shellcheck disable=SC2329 # called by wait_for
