@@ -185,19 +185,10 @@ static uint64_t output_key(uint64_t log_group, uint64_t first, struct span batch
     return hash_bytes(batch, hash_bytes(span_make(&log_group, sizeof(log_group)), first));
 }
 
-/* Enter the outputs of a StreamState that the replica lacks, each as a transaction of no group. */
-static void add_outputs(struct repair_entries *self, const struct stream *stream, struct span state)
+static void add_lacking(struct repair_entries *self, const struct hash64 *own,
+                        struct view_list outputs)
 {
-    struct hash64 *own = hash64_new();
-    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
-        for (const struct outbox_output *output = outbox_after(target, 0); output != NULL;
-             output = outbox_next(target, output)) {
-            (void) hash64_put(own,
-                              output_key(target->log_group, output->first, output->batch.bytes),
-                              target); /* a set */
-        }
-    }
-    VIEW_EACH (txn_output, item, stream_state_view(state).outbox) {
+    VIEW_EACH (txn_output, item, outputs) {
         if (item.batch.size == 0 ||
             hash64_get(own, output_key(item.log_group, item.first, item.batch)) != NULL) {
             continue;
@@ -212,6 +203,22 @@ static void add_outputs(struct repair_entries *self, const struct stream *stream
                                 WITH(stream_id, item.stream_id), WITH(count, item.count),
                                 WITH(batch, item.batch)));
     }
+}
+
+/* Enter the outputs of a StreamState that the replica lacks, each as a transaction of no group. */
+static void add_outputs(struct repair_entries *self, const struct stream *stream, struct span state)
+{
+    struct hash64 *own = hash64_new();
+    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
+        for (const struct outbox_output *output = outbox_after(target, 0); output != NULL;
+             output = outbox_next(target, output)) {
+            (void) hash64_put(own,
+                              output_key(target->log_group, output->first, output->batch.bytes),
+                              target); /* a set */
+        }
+    }
+    add_lacking(self, own, stream_state_view(state).kept_runs); /* their stream may lack them */
+    add_lacking(self, own, stream_state_view(state).outbox);
     hash64_destroy(&own);
 }
 
@@ -235,6 +242,27 @@ struct grouping {
     struct ranges *own; /* the IDs of the replica's groups */
 };
 
+static uint64_t has_nothing(void *ud, struct span stream_id)
+{
+    (void) ud, (void) stream_id;
+    return 0;
+}
+
+/* The head may lack the outputs that waited, and its targets may be repaired from older uploads.
+ * So the messages above the result must not count as done. */
+static uint64_t safe_floor(const struct grouping *self, const struct group_state_view *group)
+{
+    struct span stream = state_content_view(self->head).stream;
+    uint64_t floor = rewind_floor(stream, group->group_id, has_nothing, NULL);
+    bool stays_listed = false; /* a dead letter that the stream does not remove can be replayed */
+    VIEW_EACH (buried, letters, group->dead) {
+        stays_listed |= letters.first - 1 <= floor && floor < letters.last;
+    }
+    return stays_listed && stream_state_view(stream).kept.size == 0
+               ? rewind_floor(stream, group->group_id, NULL, NULL)
+               : floor;
+}
+
 /* All messages up to the result are settled. Those that were about to become dead letters are
  * delivered again. */
 static uint64_t position_of(const struct grouping *self, struct span state)
@@ -244,9 +272,7 @@ static uint64_t position_of(const struct grouping *self, struct span state)
     VIEW_EACH (dead, dying, group.dying) {
         floor = dying.first != 0 && dying.first <= floor ? dying.first - 1 : floor;
     }
-    /* The head may lack the outputs that waited: their inputs must not count as done. */
-    uint64_t safe = rewind_floor(state_content_view(self->head).stream, group.group_id, NULL, NULL);
-    floor = floor < safe ? floor : safe;
+    floor = min_u64(floor, safe_floor(self, &group));
     return floor < self->last ? floor : self->last;
 }
 
@@ -354,7 +380,11 @@ static void add_group(const struct grouping *self, uint64_t id, struct span own,
     }
     pb_end(out, group);
     if (self->is_newer) {
-        add_letters(self, id, later.dead, false);
+        struct grouping copied = *self;
+        if (stream_state_view(state_content_view(self->head).stream).kept.size != 0) {
+            copied.last = min_u64(self->last, safe_floor(self, &later));
+        }
+        add_letters(&copied, id, later.dead, false);
         add_letters(self, id, later.reopened, true);
     }
 }

@@ -1,5 +1,6 @@
 """A message that the server moves is in its source or its target, in each kind of copy."""
 
+import shutil
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -149,6 +150,26 @@ def test_a_native_dead_letter_comes_again_if_the_store_lacks_its_copy(_: Node) -
             upload_only(lost, "jobs")
             with restored(lost) as (site, _said):
                 assert site.do("consume jobs -g workers -n 1").strip() == "poison"
+
+
+def test_a_repair_from_the_store_repeats_the_moves_that_their_targets_may_lack(_: Node) -> None:
+    with with_store() as site:
+        declare(site)
+        site.do("store ship --wait")
+        with channel_at(site) as channel:
+            send(channel, "", "work", b"moved")
+            move(site, channel, "work", "wait")
+            send(channel, "later", "key", b"due", headers={"x-delay": 1})
+        wait_for(lambda: records(site, "work") == 1 and records(site, RELAY) == 0)
+        with channel_at(site) as channel:
+            take(channel, "work")
+        upload_only(site, "work", TIMERS)
+        site.do("down")
+        shutil.rmtree(site.node.dir / "data/logd")
+        site.node.up()
+        wait_for(lambda: not site.error("stream repair --all --accept-loss"))
+        with channel_at(site) as channel:
+            assert [take(channel, "work")[0] for _ in range(2)] == [b"moved", b"due"]
 
 
 def test_a_restore_names_the_moves_that_it_lacks(_: Node) -> None:

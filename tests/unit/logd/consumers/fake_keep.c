@@ -1,4 +1,5 @@
 /* The fake stream has no copies, so it keeps nothing for them. */
+#include "logd/stream/body.h"
 #include "logd/stream/keep.h"
 
 void keep_note_inputs(struct stream *stream, uint64_t first, uint64_t last)
@@ -21,4 +22,11 @@ bool keep_delays_end(struct stream *stream)
 {
     (void) stream;
     return false;
+}
+
+/* It is not AMQP's relay. */
+struct span stream_name(const struct stream *self)
+{
+    (void) self;
+    return span_of("fake");
 }
