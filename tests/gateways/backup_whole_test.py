@@ -101,6 +101,7 @@ def test_a_file_keeps_what_a_stream_does_with_ids(node: Node) -> None:
 def test_dead_letters_come_back_from_the_store(_: Node) -> None:
     with with_store() as lost:
         bury(lost, "--retention acked")
+        lost.do("store ship")  # until then, the stream keeps the originals
         wait_for(lambda: lost.ask("stream info jobs")["first_offset"] == 4)
         lost.do("store ship")
         with restored(lost) as (site, _said):
@@ -121,6 +122,8 @@ def repairs_dead_letters(has_copy: bool) -> None:
                 site.do("down")
                 shutil.copytree(node.dir / "data/logd", node.dir / "old")
                 node.up()
+        site.do("store ship")
+        wait_for(lambda: site.ask("stream info jobs")["first_offset"] == 4)
         site.do("dlq replay jobs g 3")
         site.do("store ship")
         site.do("down")
