@@ -304,17 +304,6 @@ def cluster_is_lost(way: Recovery) -> None:
     way.operate("store", "take-over", "--yes")
 
 
-def insist_on_take_over(node: Node, *url: str) -> None:
-    """It may ask before it deletes a user. Then the operator deletes that user."""
-    try:
-        node.insist("store", "take-over", *url, "--yes")
-    except Refused as refusal:
-        if "user 'leaver'" not in str(refusal):
-            raise
-        delete_user(node)
-        node.insist("store", "take-over", *url, "--yes")
-
-
 def take_over(way: Recovery, *url: str) -> None:
     """It takes what the store has. Only if this cluster has other records, it may refuse."""
     world, ledger = way.world, way.ledger
@@ -323,7 +312,7 @@ def take_over(way: Recovery, *url: str) -> None:
         ledger.offer()
         ledger.let_run(1)
     try:
-        insist_on_take_over(world.node, *url)
+        world.node.insist("store", "take-over", *url, "--yes")
     except Refused:
         if not has_diverged:
             raise

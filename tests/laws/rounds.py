@@ -5,7 +5,18 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from . import archive, costs, disasters, interfaces, life, limits, maintenance, recoveries, rows, work
+from . import (
+    archive,
+    costs,
+    disasters,
+    interfaces,
+    life,
+    limits,
+    maintenance,
+    recoveries,
+    rows,
+    work,
+)
 from .world import Setup, World
 
 STREAMS = 20  # of a seed, at least

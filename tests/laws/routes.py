@@ -224,9 +224,9 @@ class Retried(Plain):
 # --- native streams, through HTTP ---
 
 
-def add_stream(node: Node, name: str, settings: object, group: dict[str, Any] | None = None) -> None:
+def add_stream(node: Node, name: str, settings: object, **group: object) -> None:
     node.request("PUT", f"streams/{name}", json.dumps(settings))
-    node.request("PUT", f"streams/{name}/groups/workers", json.dumps(GROUP | (group or {})))
+    node.request("PUT", f"streams/{name}/groups/workers", json.dumps({**GROUP, **group}))
 
 
 def work_off(node: Node, name: str, finish: Callable[[list[str]], tuple[str, Any]]) -> None:
@@ -298,7 +298,7 @@ class Buried(Native):
 
     def declare(self, node: Node) -> None:
         add_stream(node, self.last, QUEUE | {"dedup": {"mode": "optional"}})
-        add_stream(node, self.first, QUEUE, {"dlq": {"stream": self.last}})
+        add_stream(node, self.first, QUEUE, dlq={"stream": self.last})
 
     def publish(self, node: Node, body: str) -> None:
         node.request("POST", f"streams/{self.first}/records", body)
