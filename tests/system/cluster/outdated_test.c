@@ -113,8 +113,8 @@ TEST_WITHIN(an_outdated_node_stops_only_what_has_changed, 180)
                   buf_text(&cluster.said.err));
     SHELL(&cluster, 0, "$A pub %s again", same);
 
-    SHELL(&cluster, 1, "$A user delete former --yes former");
-    ck_assert(process_complained(&cluster.said, "node 1"));
+    ck_assert_int_eq(cluster_shell(&cluster, 1, "$A user delete former --yes former"), 5);
+    ck_assert(process_complained(&cluster.said, "no answer from node 1"));
     ck_assert_int_ne(cluster_shell(&cluster, 0, "$A --server file:$D/former read %s", same), 0);
     ck_assert(!process_said(&cluster.said, "hello"));
 
