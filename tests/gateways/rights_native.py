@@ -223,6 +223,13 @@ def gives_back(link: Link, target: Target) -> bool:
     return b"back" in other.receive()["es_deliver"]
 
 
+def holds(link: Link, _: Target) -> bool:
+    may = link.may("cluster", {"op": "HOLD"})
+    if may:
+        link.ask("cluster", {"op": "RESUME"})
+    return may
+
+
 def can(verb: str) -> Row:
     def send(link: Link, target: Target) -> bool:
         asked = {"op": "CAN", "verb": verb, "resource": f"stream:{target.stream}@{target.group}"}
@@ -358,6 +365,8 @@ row("cluster REMOVE_NODE KEEP_NODE DRAIN_NODE UNDRAIN_NODE", OPERATOR, node=9)
 row("cluster MOVE_STREAM STEP_DOWN REPAIR_STREAM", OPERATOR)
 row("cluster INVITE TOKENS REVOKE ADD_AUTHORITY RETIRE_AUTHORITY UPGRADE RESUME", ROOT)
 row("cluster SET_STORE UNSET_STORE STORE_KEY STORE_LIST STORE_READ ROTATE_KEY NOTE_RESTORE", ROOT)
+row("cluster MIRROR_REPORT", ROOT)
+ROWS["cluster HOLD"] = Row(ROOT, holds)
 row("cluster RECOVER", nobody)
 
 TABLE = Table(requests, Link, ROWS)
