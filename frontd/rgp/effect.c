@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/bus/knock.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
@@ -26,6 +27,7 @@ enum {
     /* After this frontd has started, or the nodes have changed, sessions may be about to begin. */
     EFFECT_CONNECT_MS = 1500,
     EFFECT_LOOK_MS = 20,
+    EFFECT_KNOCK_MS = 1500,
     EFFECT_LEADER_MS = FRESHNESS_GRACE_MS + 200,
 };
 
@@ -48,6 +50,7 @@ struct node {
     struct upstream *logd;
     struct request *question; /* NULL: none is open */
     enum state state;
+    struct knock *knock; /* of an unreached node, for a revocation */
 };
 
 struct effect {
@@ -59,6 +62,7 @@ struct effect {
     uint64_t connect_until_ms;
     bool is_relaying;
     bool is_revocation;
+    uint64_t knock_until_ms; /* 0: the knocks have not begun */
     struct wheel_timer timer;
 };
 
@@ -110,12 +114,19 @@ static bool may_take_publishes(const struct effect *self)
     return false;
 }
 
+/* A node that is stopped accepts no login until it has caught up (frontd/catalog/catch_up.h). */
+static bool may_run_unaware(const struct node *node)
+{
+    return node->state == UNREACHED &&
+           (node->knock == NULL || knock_verdict(node->knock) != KNOCK_STOPPED);
+}
+
 /* The frontds of this node get the change from its raftd, which has it. */
 static bool may_grant_old_rights(const struct effect *self)
 {
     bool has_unreached = false;
     for (size_t i = 1; i < self->count; i++) {
-        has_unreached = has_unreached || self->nodes[i].state == UNREACHED;
+        has_unreached = has_unreached || may_run_unaware(&self->nodes[i]);
     }
     return self->is_revocation && has_unreached;
 }
@@ -125,7 +136,7 @@ static void refuse(const struct effect *self, const char *danger, const char *re
     LOCAL_BUF(detail);
     buf_printf(&detail, "the change is stored, but %s, because there is no answer from", danger);
     for (size_t i = 0, named = 0; i < self->count; i++) {
-        if (self->nodes[i].state == UNREACHED) {
+        if (may_run_unaware(&self->nodes[i])) {
             buf_printf(&detail, "%s node %" PRIu32, named++ != 0 ? "," : "", self->nodes[i].number);
         }
     }
@@ -163,6 +174,9 @@ static void finish(struct effect *self)
         accept_change(self);
     }
     wheel_cancel(loop_wheel(request->frontd->loop), &self->timer);
+    for (size_t i = 0; i < self->count; i++) {
+        knock_destroy(&self->nodes[i].knock);
+    }
     mem_free(self->nodes);
     mem_free(self);
 }
@@ -245,6 +259,27 @@ static bool waits_for_sessions(const struct effect *self)
            (!has_all && self->count > 1 && loop_now_ms(frontd->loop) < self->connect_until_ms);
 }
 
+/* Find out which of the unreached nodes are stopped. Returns true while that is under way. */
+static bool waits_for_knocks(struct effect *self)
+{
+    const struct frontd *frontd = self->request->frontd;
+    bool is_open = false;
+    if (self->request->session == NULL || !may_grant_old_rights(self)) {
+        return false;
+    }
+    if (self->knock_until_ms == 0) {
+        self->knock_until_ms = loop_now_ms(frontd->loop) + EFFECT_KNOCK_MS;
+    }
+    for (size_t i = 1; i < self->count; i++) {
+        struct node *node = &self->nodes[i];
+        if (node->state == UNREACHED && node->knock == NULL) {
+            node->knock = knock_start(frontd->bus, node->number);
+        }
+        is_open = is_open || (node->knock != NULL && knock_verdict(node->knock) == KNOCK_OPEN);
+    }
+    return is_open && loop_now_ms(frontd->loop) < self->knock_until_ms;
+}
+
 /* No question is open: take the next step. Returns false if there is none, and frees the effect. */
 static bool step(struct effect *self)
 {
@@ -265,6 +300,10 @@ static bool step(struct effect *self)
         ask(self);
     }
     if (self->open != 0) {
+        return true;
+    }
+    if (waits_for_knocks(self)) {
+        loop_timer_start(self->request->frontd->loop, &self->timer, EFFECT_LOOK_MS);
         return true;
     }
     finish(self);

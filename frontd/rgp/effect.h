@@ -21,7 +21,7 @@ void effect_guard(struct request *request, const struct catalog_stream *stream);
  * revision of the change. */
 request_done_fn effect_answer;
 /* The same for a change that may take rights away. The client gets TIMEOUT if another node is not
- * reached: a node that is down looks like one that is cut off, and still serves its clients. */
+ * reached, and not known to be stopped: a node that is cut off still serves its clients. */
 request_done_fn effect_answer_revocation;
 
 #endif

@@ -60,8 +60,7 @@ def test_logins_wait_until_the_node_has_caught_up(_: Node) -> None:
         fired, kept = token_of(first, "fired"), token_of(first, "kept")
         assert get(third, "/v1/streams", fired).endswith(" 200")
         third.signal_all(signal.SIGKILL)
-        # Whether this counts as done while a node is down does not matter here.
-        subprocess.run(first.command("user", "delete", "fired", "--yes", "fired"), check=False)
+        first.adminctl("user", "delete", "fired", "--yes", "fired")
         assert "fired" not in first.adminctl("user", "ls")
         first.signal_all(signal.SIGKILL)
         second.signal_all(signal.SIGKILL)

@@ -1,5 +1,6 @@
 """A change that takes rights away succeeds only if it holds on all nodes."""
 
+import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
@@ -51,6 +52,14 @@ def test_a_revocation_fails_while_a_node_may_not_know_of_it(_: Node) -> None:
         wait_for(lambda: attempt(first, repeatable).returncode == 0)
         for name in "fired", "robbed":
             wait_for(lambda: get(third, "/v1/streams", tokens[name]).endswith(" 401"))
+
+        with stall(third):  # its frontds serve alone
+            third.kill("raftd")
+            third.kill("logd")
+            assert attempt(first, repeatable).returncode == TIMEOUT
+        third.signal_all(signal.SIGKILL)
+        wait_for(lambda: attempt(first, repeatable).returncode == 0)
+        first.adminctl("user", "delete", "kept", "--yes", "kept")
 
 
 def test_a_frontd_that_was_down_does_not_start_with_a_revoked_token(_: Node) -> None:

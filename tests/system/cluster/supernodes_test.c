@@ -135,8 +135,8 @@ TEST_WITHIN(an_ordinary_node_leaves_a_bad_supernode_and_takes_a_voters_place, 24
     } else {
         cluster_crash(self, 1);
     }
-    SOON(self, 0, /* the command fails, because node 2 does not answer */
-         "! $A user delete bob --yes bob && $A user ls >$D/users && ! grep bob $D/users");
+    SOON(self, 0, /* the command fails if node 2 is only cut off */
+         "$A user delete bob --yes bob || true; $A user ls >$D/users && ! grep bob $D/users");
     SHELL(self, 3, "! $A -s file:$D/bob auth whoami");
     SOON(self, 3, "$A es ensure topics 2>&1 | (! grep 'node.* 4') && $A es info topics");
 
