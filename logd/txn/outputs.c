@@ -100,6 +100,9 @@ static void target_failed(struct stream *stream, struct outbox_target *target, i
     struct outbox_progress *progress = &target->progress;
     uint64_t now_ms = loop_now_ms(stream->logd->loop);
     bool is_first = progress->failing_since_ms == 0;
+    if (error == ERR_STORAGE_FULL) {
+        retry_reset(&progress->retry); /* no long pauses: a disk that drains has room in bursts */
+    }
     bool is_due = retry_later(&progress->retry, now_ms);
     if (is_first) {
         progress->failing_since_ms = now_ms;
