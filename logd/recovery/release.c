@@ -6,6 +6,7 @@
 #include "common/run/turns.h"
 #include "logd/cluster/fetch.h"
 #include "logd/ids/ids.h"
+#include "logd/recovery/seal.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/recovery/database.h"
 #include "logd/consumers/groups.h"
@@ -303,7 +304,22 @@ static void release_on_timer(struct wheel_timer *timer, void *ud)
 {
     TURN_JOB("releasing journal files");
     (void) timer;
-    release_look(ud);
+    struct release *self = ud;
+    struct logd *logd = self->logd;
+    release_look(self);
+    if (logd->journal == NULL || logd->failed || logd->draining || !seal_is_hurried(logd)) {
+        return;
+    }
+    /* The save and the sealer would otherwise wait for their next second. */
+    int error = database_has_saved(logd->database, self->agreed_save)
+                    ? 0
+                    : database_save(logd->database, loop_now_ms(logd->loop));
+    if (error != 0) {
+        logd_fail(logd, "database failed", err_name(error));
+        return;
+    }
+    sealer_look(logd->sealer);
+    release_note(self);
 }
 
 static void release_on_end(void *ud)
@@ -323,7 +339,13 @@ struct release *release_new(struct logd *logd)
 
 void release_note(struct release *self)
 {
-    loop_timer_ensure(self->logd->loop, &self->timer, self->logd->options.release_ms);
+    enum { HURRIED_MS = 100, STREAMS_PER_MS = 20 }; /* each look walks all streams */
+    const struct logd *logd = self->logd;
+    uint64_t wait_ms = logd->options.release_ms;
+    if (logd->journal != NULL && seal_is_hurried(logd)) {
+        wait_ms = min_u64(wait_ms, HURRIED_MS + hash64_count(logd->streams) / STREAMS_PER_MS);
+    }
+    loop_timer_ensure(logd->loop, &self->timer, wait_ms);
 }
 
 uint64_t release_pinned_bytes(const struct release *self, const struct stream *stream)

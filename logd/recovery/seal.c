@@ -26,10 +26,12 @@ enum {
     COPIED_BYTES_MIN = 128 << 10, /* smaller chunks are compressed again when they are joined */
     REST_MS = 3000,               /* without a job for so long, the buffers are freed */
     PAUSE_MS = 5000,              /* after an error */
-    DISK_PARTS = 10,              /* the journal may take 1/10 of the disk */
-    EXTENT_PARTS = 16,            /* extents may take 1/16 of options.seal_above in memory */
-    LEAST_BYTES = 1 << 20,        /* with less room, copy nothing */
-    SMALL_BYTES = 4 << 20,        /* see least_reserve */
+    HURRIED_PAUSE_MS = 500,
+    HURRY_SECONDS = 5,     /* after the last applied entry */
+    DISK_PARTS = 10,       /* the journal may take 1/10 of the disk */
+    EXTENT_PARTS = 16,     /* extents may take 1/16 of options.seal_above in memory */
+    LEAST_BYTES = 1 << 20, /* with less room, copy nothing */
+    SMALL_BYTES = 4 << 20, /* see least_reserve */
 };
 
 struct due {
@@ -434,6 +436,11 @@ void sealer_look(struct sealer *self)
     }
 }
 
+bool seal_is_hurried(const struct logd *logd)
+{
+    return journal_is_full(logd->journal) && logd->idle_seconds < HURRY_SECONDS;
+}
+
 bool sealer_waits(const struct sealer *self)
 {
     return self->pause_until_ms != 0 || self->borrows;
@@ -622,7 +629,8 @@ static void end_thinning(struct sealer *self)
                  "dir=%s/chunks error=%s reason=\"%s\" action=\"tried again\"",
                  logd->options.data_dir, err_name(self->error), err_reason(self->error));
     }
-    self->thin_after_ms = self->error != 0 ? loop_now_ms(logd->loop) + PAUSE_MS : 0;
+    uint64_t pause_ms = seal_is_hurried(logd) ? HURRIED_PAUSE_MS : PAUSE_MS;
+    self->thin_after_ms = self->error != 0 ? loop_now_ms(logd->loop) + pause_ms : 0;
     self->is_surveyed = false;
     self->error = 0;
     sealer_look(self);
@@ -652,7 +660,8 @@ static void end_round(struct sealer *self)
     }
     self->has_told = self->error != 0;
     if (self->error != 0) {
-        self->pause_until_ms = loop_now_ms(logd->loop) + PAUSE_MS;
+        self->pause_until_ms =
+            loop_now_ms(logd->loop) + (seal_is_hurried(logd) ? HURRIED_PAUSE_MS : PAUSE_MS);
         logd_start_saving(logd); /* its timer ends the pause */
     }
     self->error = 0;

@@ -27,6 +27,8 @@ struct sealer *sealer_new(struct logd *logd);
 
 /* Begin if something is due. Call it from time to time after something was published. */
 void sealer_look(struct sealer *self);
+/* Is the disk full while entries are applied? Moves may then wait for each file that is freed. */
+bool seal_is_hurried(const struct logd *logd);
 /* Must sealer_look be called again, because there was an error, or room is missing? */
 bool sealer_waits(const struct sealer *self);
 /* Do a little, at the end of the loop's turn. Returns true if there is more to do at once. */

@@ -11,7 +11,8 @@ enum {
     FULL_ROUND_BYTES = 128 << 10, /* waiting runs keep space free, which a full disk lacks */
     IN_ROW_MIN = 16,              /* after so many adjacent timers, as many are read at once */
     AHEAD_BYTES = 64 << 10,
-    BUSY_MS = 20, /* until a log without room is tried again */
+    BUSY_MS = 20,  /* until a log without room is tried again */
+    FULL_MS = 200, /* the same for a full disk */
 };
 
 struct round {
@@ -216,7 +217,9 @@ static void note_failure(struct timers *self, struct lane *lane, int error)
                                     : error == ERR_STORAGE_FULL ? "the disk is full"
                                     : error == ERR_AGAIN        ? "the table's log has no room"
                                                                 : err_text(error)));
-    lane->again_ms = timers_now_ms(self) + (error == ERR_AGAIN ? BUSY_MS : TIMERS_AGAIN_MS);
+    lane->again_ms = timers_now_ms(self) + (error == ERR_AGAIN          ? BUSY_MS
+                                            : error == ERR_STORAGE_FULL ? FULL_MS
+                                                                        : TIMERS_AGAIN_MS);
     self->sweep_us = error == ERR_AGAIN ? self->sweep_us : 0;
 }
 
