@@ -2,6 +2,7 @@
  * its end is proposed ahead of that turn's acknowledgements. */
 #include "logd/consumers/inactive.h"
 
+#include "common/bus/presence.h"
 #include "common/gateways/gateway_state.h"
 #include "logd/consumers/body.h"
 #include "logd/base/kinds.h"
@@ -227,6 +228,24 @@ static bool is_idle(const struct groups *self, uint64_t group_id)
            groups_why_closed(self, hosted, groups_known_one(self, group_id).spec) == NULL;
 }
 
+/* A cluster is restored without gateways. Their clients cannot come before one is started. */
+static bool awaits_gateway(const struct groups *self, uint64_t group_id)
+{
+    struct group_spec_view spec = group_spec_view(groups_known_one(self, group_id).spec);
+    if (stream_settings(self->stream)->restored_end == 0 ||
+        (!spec.queue && spec.gateway.size == 0)) {
+        return false;
+    }
+    const struct bus *bus = self->stream->logd->bus;
+    const struct bus_link *link = NULL;
+    for (size_t at = 0; bus != NULL && (link = bus_link_next(bus, &at)) != NULL;) {
+        if (strcmp(bus_link_name(link), PRESENCE_GATEWAY_NAME) == 0) {
+            return false;
+        }
+    }
+    return bus != NULL;
+}
+
 /* The stream's steady time minus the loop's. */
 static int64_t clock_ahead_ms(const struct groups *self)
 {
@@ -276,10 +295,11 @@ static uint64_t look_at(struct groups *self, struct idle *idle, bool must_hurry)
     if (groups_known_one(self, id).id == 0 && !logd_has_read_catalog(stream_logd(self->stream))) {
         return now_ms + ASK_AGAIN_MS; /* only the catalogue has the groups without a position */
     }
-    if (ttl_ms == 0 || !is_idle(self, id)) {
+    bool is_unused = ttl_ms != 0 && is_idle(self, id);
+    if (!is_unused || awaits_gateway(self, id)) {
         idle->is_timed = false;
         want(self, idle, 0);
-        return UINT64_MAX;
+        return is_unused ? now_ms + ASK_AGAIN_MS : UINT64_MAX;
     }
     if (!idle->is_timed) {
         begin_timing(self, idle);

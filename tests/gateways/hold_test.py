@@ -4,13 +4,14 @@ import json
 import shutil
 import signal
 import subprocess
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import permutations
 from typing import Any
 
-from amqp_saved import OPTIONS, RELAY, channel_at, send, take
+from amqp_saved import OPTIONS, RELAY, channel_at, send, streams, take
 from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
 from timers_saved import fire, payloads
@@ -127,9 +128,9 @@ def test_a_restore_is_on_hold_until_the_take_over_and_so_is_the_site_that_return
         old.do("store ship --wait")
         old.do("down")
         own = node.adminctl("user", "add", "own", "--role", "root").strip()
+        new = Site(node, "other")  # so its user has another name than the restored one
+        new.namespace = "default"
         node.adminctl("restore", "--from", f"dir:{lost.dir}/store", "--key", f"{lost.dir}/key")
-        new = Site.__new__(Site)
-        new.node, new.namespace = node, "default"
         assert "adminctl store take-over" in holds(node)
         assert logs_in(node, own, port_of(node))
         assert not logs_in(node, old.secret, port_of(node))
@@ -143,6 +144,27 @@ def test_a_restore_is_on_hold_until_the_take_over_and_so_is_the_site_that_return
         assert logs_in(lost, old.secret, port_of(lost))
         with time_stands_still(old):
             old.do("cluster resume")
+
+
+def test_a_restored_queue_is_not_idle_before_a_gateway_runs(_: Node) -> None:
+    with Node(*OPTIONS, env=PROMPT) as lost, Node("--listen", "127.0.0.1", env=PROMPT) as node:
+        old, new = Site(lost, "default"), Site(node, "default")
+        start_store(old)
+        with channel_at(old) as channel:
+            channel.queue_declare("jobs", durable=True, arguments={"x-expires": 5000})
+            channel.basic_consume("jobs", lambda *_: None)
+            old.do("store ship --wait")
+            new.do(f"restore --from dir:{lost.dir}/store --key {lost.dir}/key")
+        new.do("cluster resume")
+        new.do("stream ensure clock")
+        new.do("group ensure clock g --set inactive_ttl_ms=20000")
+        wait_for(lambda: not new.ask("group ls clock"))
+        assert "jobs" in streams(new)
+        node.options = OPTIONS
+        restart(node)
+        wait_for(lambda: holds(node))  # a drill does not own its store
+        new.do("cluster resume")
+        wait_for(lambda: "jobs" not in streams(new))
 
 
 def test_a_copy_that_nobody_has_marked_finds_out_by_the_store(_: Node) -> None:
@@ -210,16 +232,19 @@ def test_a_lost_site_that_returns_fires_no_timer_of_a_promoted_stream(node: Node
         west.do(f"mirror ensure m --from {east.url} --secret-file - --streams jobs", east.secret)
         west.do("mirror verify m")
         west.wait("jobs._timers")
-        east.do("pub jobs once --after 8s --timer once")
-        west.wait("jobs._timers", end=2)
+        east.do("pub jobs tick --every 1s --timer tick")
+        wait_for(lambda: payloads(west))
         lost.signal_all(signal.SIGKILL)
+        lost_us = time.time_ns() // 1000
         west.do("mirror promote m --accept-loss")
-        wait_for(lambda: payloads(west) == ["once"])
+        runs = len(payloads(west))
+        wait_for(lambda: len(payloads(west)) > runs + 1)
         lost.up()
         east.link.target = port_of(lost)
         wait_for(lambda: "jobs._timers" in holds(lost))
         fire(east, "own", "local")
-        assert payloads(east) == []
+        last = json.loads(east.records("jobs").splitlines()[-1])
+        assert last["ts_us"] < lost_us
         east.do("stream freeze jobs")
         east.do("stream delete jobs --yes jobs")
         assert not holds(lost)
