@@ -127,29 +127,29 @@ static int delete_replaced(struct left_behind *found)
 /* The comparison has used up some of the states, so read them again. They may also be newer. */
 static int restore_taken(struct left_behind *found, bool *ret_is_complete)
 {
-    struct hash *taken = hash_new();
+    struct hash *pairings = hash_new();
     struct lost_live live = {0};
     for (size_t i = 0; i < found->live.count; i++) {
         struct pairing *pairing = &found->pairings[i];
-        if (family_is_taken(pairing->family)) {
-            (void) hash_put(taken, span_of(pairing->saved->path), pairing); /* each comes once */
-        }
+        (void) hash_put(pairings, span_of(pairing->saved->path), pairing); /* each comes once */
     }
     int result = lost_live_find(found->ctl, found->masters, &found->wish, &live);
     for (size_t i = 0; i < live.count; i++) {
-        const struct pairing *pairing = hash_get(taken, span_of(live.items[i].path));
-        bool stays = pairing != NULL && pairing_is_live(pairing) && !is_replaced(pairing);
-        live.items[i].is_open =
-            pairing == NULL || (stays && !pairing->own->stream->spec->restoring);
+        const struct pairing *pairing = hash_get(pairings, span_of(live.items[i].path));
+        bool is_taken = pairing != NULL && family_is_taken(pairing->family);
+        /* Its end tells the restored streams which of their moves have arrived. */
+        bool stays = pairing != NULL && pairing->family->obstacle == NULL &&
+                     pairing_is_live(pairing) && !(is_taken && is_replaced(pairing));
+        live.items[i].is_open = !is_taken || (stays && !pairing->own->stream->spec->restoring);
         live.items[i].end = stays ? pairing->own_end : 0;
-        if (pairing != NULL && !pairing_is_live(pairing)) {
+        if (is_taken && !pairing_is_live(pairing)) {
             ctl_note("stream '%s' is restored from the store", live.items[i].path);
         }
     }
     result =
         result == 0 ? restore_streams(found->ctl, found->masters, &live, ret_is_complete) : result;
     lost_live_release(&live);
-    hash_destroy(&taken);
+    hash_destroy(&pairings);
     return result;
 }
 
