@@ -30,6 +30,7 @@ BUDGETS = {
     "releases": 150,
     "judges, simulators": 200,
 }
+LAW_ROUNDS = "life1,interfaces,kept-at-disk,kept-drain-disk"
 NATS_STORIES = "buckets1,consumers1,deadlines,jobs1,messages1,refusals1,streams1"
 
 
@@ -85,7 +86,7 @@ def tests() -> dict[str, list[Job]]:
             for name in ["install", *releases]
         ],
         "judges, simulators": [
-            make("laws", "laws ROUND=life1,interfaces TURNS=2 MAINTENANCE=move,new-leader,crash"),
+            make("laws", f"laws ROUND={LAW_ROUNDS} TURNS=2 MAINTENANCE=move,new-leader,crash"),
             make("beside-kafka", "beside-kafka NODES=3 ROUND=1 PERCENT=20"),
             make("beside-nats", f"beside-nats NODES=3 STORY={NATS_STORIES}"),
             make("beside-rabbit", "beside-rabbit NODES=3"),
