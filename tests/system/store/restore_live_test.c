@@ -155,7 +155,9 @@ TEST_WITHIN(a_repair_by_an_operator_keeps_the_recent_records_and_positions, 300)
          "uploaded $a; $A down; cp -a $a/data $b/data; up $A; take; uploaded $a; "
          "seq 5 6 | $A pub s; uploaded $a; $A down; "
          "rm -r $a/data; mv $b/data $a; $ctl node restored $a; up $A || :; "
-         "repair s; is '1 2 3 4 5 6' $A read s; $A stream verify s");
+         /* The hold refuses tokens, so the node's own account repairs. */
+         "until ends 4 $A stream repair s; do sleep 0.1; done; $A stream repair s --accept-loss; "
+         "$A cluster resume; is '1 2 3 4 5 6' $A read s; $A stream verify s");
 }
 
 TEST_WITHIN(a_repair_from_objects_keeps_the_size_and_the_newest_ids, 300)

@@ -300,8 +300,8 @@ TEST_WITH(trio, a_wrong_offset_is_not_answered_before_the_record_there_is_commit
 /* Returns the error. Without one, the publish is stored. */
 static int chain(struct origins *self, uint64_t epoch, uint32_t after, uint32_t number)
 {
-    struct origins_chained chained = {true, epoch << HOT_EPOCH_SHIFT | number, after, number,
-                                      false};
+    struct origins_chained chained = {true, epoch << HOT_EPOCH_SHIFT | number, after, number, false,
+                                      0};
     struct origin origin = {.producer = 1};
     int error = origins_unwrap(self, &chained, 1, &origin);
     if (error == 0) {
