@@ -39,6 +39,7 @@ class Recovery:
     def __init__(self, world: World) -> None:
         self.world, self.ledger = world, Ledger(world)
         self.lift: limits.Lift | None = None
+        self.limits: dict[str, limits.Lift] = {}  # all that were ever in force
         self.token = ""  # of the user who is deleted
         self.is_user_deleted = False
 
@@ -142,7 +143,7 @@ class Recovery:
     def maybe_limit(self) -> None:
         if not self.lift and maybe(self.world, 0.4):
             limit = self.world.dice.choice(LIMITS)
-            self.lift = limits.LIMITS[limit](self.world)
+            self.lift = self.limits[limit] = limits.LIMITS[limit](self.world)
 
     def end_limit(self) -> None:
         lift, self.lift = self.lift, None
@@ -216,6 +217,8 @@ class Recovery:
         self.ledger.work()
         self.ledger.let_run(1)
         self.end_limit()
+        if "bytes" in self.limits:  # the store's catalogue may have brought the quota back
+            self.limits["bytes"]()
         self.ledger.demand_all()
         self.check_user()
         self.ledger.send(2)
@@ -276,7 +279,8 @@ def snapshots_return(way: Recovery) -> None:
         way.cut_uploads()
     else:
         way.lose(world.nodes, promises)
-    way.end_limit()
+    if "disk" in way.limits:  # a quota cannot be lifted while no node runs
+        way.end_limit()
     for node, copy in copies.items():
         put_back(node, copy)
     start(world.nodes)
