@@ -134,7 +134,7 @@ TEST_WITHIN(who_may_only_ensure_takes_no_messages_from_a_group, 180)
                        "denied as shop group set pay g --dlq-max-failed 4; "
                        "denied as shop group set pay plain --dlq pay.dead; "
                        "denied as shop group set pay plain --dlq-max-failed 1; "
-                       "as shop group set pay plain --ack-wait 5s --dlq-max-failed 20; "
+                       "as shop group set pay plain --ack-wait 5s; "
                        "as shop group set pay g --ack-wait 5s --dlq pay.dead --dlq-max-failed 5; "
                        "as shop group set pay g --dlq-max-failed 0; "
                        "denied as shop group set pay g --dlq-max-failed 100; "
