@@ -186,6 +186,9 @@ int put_state(struct copy *self, bool removes);
 
 /* --- watch.c: JOB_WATCH. With a Railgun source, it needs attempt.info --- */
 
+/* The stream's warning begins with this if the source was promoted later than the stream. */
+#define WATCH_TAKEN_OVER "the other site has taken over"
+
 /* Report a split. After a forced promotion at the other site, this one has the outdated stream. */
 int watch_turn(struct copy *self);
 

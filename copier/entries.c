@@ -56,9 +56,14 @@ void source_list_put_timers(const struct source_list *self, struct buf *out)
             continue;
         }
         copies_timers |= span_equal(item->copy_of, self->mirror.name);
-        if (entry_is_promoted(self, item) && !entry->is_replaced &&
-            copy_info_view(item->copy).frozen == 0) {
-            pb_append_bytes(out, LIST__PROMOTED, item->name);
+        /* This may be the lost site, and the source the one that programs use. Then the source's
+         * table has another ID, or its new records have made a planned promotion look forced. */
+        struct copy_info_view info = copy_info_view(item->copy);
+        struct uuid source_id;
+        if (entry_is_promoted(self, item) && info.frozen == 0 &&
+            !span_begins_with(info.warning, span_of(WATCH_TAKEN_OVER)) &&
+            uuid_from_bytes(info.source_id, &source_id) == 0) {
+            pb_append_bytes(out, LIST__PROMOTED, span_of(UUID_TEXT(&source_id)));
         }
     }
     VIEW_WRITE(out, list, .copies_timers = copies_timers);

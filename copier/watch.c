@@ -28,11 +28,10 @@ int watch_turn(struct copy *self)
         result = find_split(self, &is_split);
     }
     if (settings_source_is_newer(self, self->info.encoded)) {
-        buf_printf(
-            &advice,
-            "the other site has taken over. At this site, save the records from offset %" PRIu64
-            " on, and delete the stream",
-            copy_info_view(buf_span(&self->attempt.info.copy)).fork);
+        buf_printf(&advice,
+                   WATCH_TAKEN_OVER ". At this site, save the records from offset %" PRIu64
+                                    " on, and delete the stream",
+                   copy_info_view(buf_span(&self->attempt.info.copy)).fork);
     }
     return result != 0 || !is_split
                ? result

@@ -156,7 +156,8 @@ static void remark_deleted(const struct search *self, const Railgun__ListItem *i
 {
     LOCAL_BUF(text);
     struct uuid id;
-    if (hash_get(self->copies, span_of(item->name)) != NULL &&
+    /* A table of timers is undeleted with its stream. */
+    if (item->timers_of == NULL && hash_get(self->copies, span_of(item->name)) != NULL &&
         uuid_from_bytes(bytes_of(item->stream_id), &id) == 0) {
         buf_printf(&text,
                    "%s. To get that back before %s, use --exclude, delete the new copy, and run ",

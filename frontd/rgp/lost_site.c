@@ -32,6 +32,18 @@ static void tell_raftd(struct frontd *frontd, uint16_t type, struct span meta)
     }
 }
 
+/* Returns NULL unless a stream of the session's namespace has this ID. */
+static const struct catalog_stream *find_table(struct session *session, const char *id_text)
+{
+    struct uuid id;
+    if (uuid_parse(span_of(id_text), &id) != 0) {
+        return NULL;
+    }
+    const struct catalog_stream *table =
+        catalog_find_stream_id(session->frontd->catalog, uuid_span(&id));
+    return table != NULL && session_stream(session, table->name) == table ? table : NULL;
+}
+
 static bool must_go_on_hold(const struct session *session, const struct catalog_stream *table)
 {
     struct stream_spec_view spec = stream_spec_view(table->spec);
@@ -66,7 +78,7 @@ bool lost_site_hear(struct session *session, const Railgun__List *list)
     }
     bool is_returning = loop_now_ms(frontd->loop) < frontd->ready_ms + RETURNING_MS;
     for (size_t i = 0; is_returning && i < list->n_promoted; i++) {
-        const struct catalog_stream *table = session_stream(session, span_of(list->promoted[i]));
+        const struct catalog_stream *table = find_table(session, list->promoted[i]);
         if (table != NULL && must_go_on_hold(session, table)) {
             put_on_hold(frontd, table);
             is_settled = false;
