@@ -168,7 +168,7 @@ static void frontd_catalog_changed(struct frontd *self)
     daemon_warn(self->context, auth_is_unconfirmed(self) ? AUTH_UNCONFIRMED : level_problem);
     away_set(self->away, AWAY_ON_HOLD,
              cluster_hold_is_at_least(catalog_mode(self->catalog), HOLD_RESTORE)
-                 ? "the cluster is on hold after a recovery, until `adminctl cluster resume`"
+                 ? "the cluster is on hold after a recovery: see `adminctl cluster status`"
                  : NULL);
     auth_catalog_changed(self->auth);
     passwords_catalog_changed(self->passwords);

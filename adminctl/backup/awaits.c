@@ -9,6 +9,7 @@
 #include "common/gateways/amqp_exchange.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
+#include "common/gateways/amqp_show.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hold.h"
@@ -288,12 +289,16 @@ static void warn(const struct ctl *ctl, size_t count, struct span awaits)
     struct span name = str_take(&awaits, '\n');
     LOCAL_BUF(until);
     if (!span_is(name, AWAITS_OPERATOR)) {
-        buf_printf(&until, "Restore the missing queues, such as '%.*s'. ", (int) name.size,
-                   name.data);
+        const struct amqp_shown queue = {
+            .native = STR_FORMAT(NAME_SIZE_MAX + 1, "%.*s", (int) name.size, name.data),
+            .is_queue = true};
+        buf_append_text(&until, "Restore the missing queues, such as '");
+        amqp_show_name(&until, &queue);
+        buf_append_text(&until, "'. ");
     }
-    ctl_note("warning: %zu streams are on hold: nothing expires there, and dead letters wait. "
+    ctl_note("warning: %zu %s on hold: nothing expires there, and dead letters wait. "
              "%sWhen no more files follow, run: %s",
-             count, buf_text(&until),
+             count, count == 1 ? "stream is" : "streams are", buf_text(&until),
              HINT("adminctl group resume %s %s %-s", AMQP_RELAY_STREAM, AMQP_RELAY_GROUP,
                   HINT_NAMESPACE(ctl->namespace_)));
 }

@@ -224,6 +224,18 @@ def test_cluster_resume_ends_the_hold_of_a_queue_whose_target_never_comes(node: 
         wait_for(lambda: count(channel, "short") == 0)
 
 
+def test_a_missing_queue_is_named_as_its_clients_name_it(node: Node) -> None:
+    with channel_at(Site(node, "spaces")) as channel:
+        channel.queue_declare("bob's retry", durable=True)
+        declare(channel, "work", "bob's retry")
+    node.adminctl("-N", "spaces", "stream", "backup", "work", f"{node.dir}/alone.tar")
+    restore = node.command("-N", "alone", "stream", "restore", f"{node.dir}/alone.tar")
+    said = subprocess.check_output(restore, stderr=subprocess.STDOUT, text=True, timeout=PATIENCE)
+    assert "1 stream is on hold" in said and "such as 'bob's retry'" in said
+    node.adminctl(*said.partition("run: adminctl ")[2].splitlines()[0].split())
+    wait_for(lambda: not holds(node))
+
+
 def test_a_lost_site_that_returns_fires_no_timer_of_a_promoted_stream(node: Node) -> None:
     with Node("--listen", "127.0.0.1") as lost:
         east, west = Site(lost, "default"), Site(node, "west")
@@ -249,6 +261,40 @@ def test_a_lost_site_that_returns_fires_no_timer_of_a_promoted_stream(node: Node
         east.do("stream delete jobs --yes jobs")
         assert not holds(lost)
         west.do("mirror delete m --yes m")
+
+
+def test_a_lost_site_that_returns_does_not_hold_the_timers_of_the_live_one(_: Node) -> None:
+    def restart_at_its_address(site: Site) -> None:
+        site.node.up()
+        site.link.target = port_of(site.node)
+
+    with Node("--listen", "127.0.0.1") as first, Node("--listen", "127.0.0.1") as second:
+        live, lost = Site(first, "default"), Site(second, "default")
+        live.do("stream ensure jobs --timers")
+        lost.mirror(live)
+        lost.do("mirror verify m")
+        live.mirror(lost)
+        live.switch_to(lost)
+        for number in range(2):  # the lost site was promoted as planned, and then by force
+            live.wait("jobs._timers", state="copying")
+            live.do("mirror verify m")
+            said = live.do("mirror info m")
+            assert ("undelete jobs --id" in said) == (number == 1) and "undelete jobs._" not in said
+            lost.node.signal_all(signal.SIGKILL)
+            live.do("mirror promote m --accept-loss")
+            fire(live, f"before{number}")
+            live.do("down")
+            restart_at_its_address(live)
+            restart_at_its_address(lost)
+            wait_for(lambda: "jobs._timers" in holds(lost.node))
+            if number == 0:
+                lost.wait("jobs._timers", state="split")
+            lost.error("mirror verify m")  # it lists the source again
+            assert not holds(live.node)
+            fire(live, f"after{number}")
+            lost.do("stream freeze jobs")
+            lost.do("stream delete jobs --yes jobs")
+            live, lost = lost, live
 
 
 if __name__ == "__main__":
