@@ -53,6 +53,6 @@ start 1
 at run
 
 # before: adminctl mirror delete
-[ "$(cat unsent.txt)" = unsent ]
+[ "$(grep -o '"payload":.*' unsent.jsonl | tr -d ' ')" = '"payload":"unsent"}' ]
 eventually prints 'west is open' adminctl read orders.eu
 at node2
