@@ -186,12 +186,17 @@ static int compare_records(struct left_behind *self, const struct pairing *pairi
     return result;
 }
 
-static bool is_given_up(const struct pairing *pairing)
+/* Was the stream repaired here after the store's state was saved? */
+static bool is_repaired(const struct pairing *pairing)
 {
     const Railgun__CatalogRepair *repair = pairing->own->stream->repair;
-    return repair != NULL && !repair->with_store && repair->revision != 0 &&
-           pairing->saved->time_us != 0 &&
+    return repair != NULL && repair->revision != 0 && pairing->saved->time_us != 0 &&
            !span_equal(bytes_of(repair->sender_id), uuid_span(&pairing->saved->sender));
+}
+
+static bool is_given_up(const struct pairing *pairing)
+{
+    return is_repaired(pairing) && !pairing->own->stream->repair->with_store;
 }
 
 static void note_verdict(struct pairing *pairing, const struct history_facts *facts)
@@ -234,6 +239,7 @@ static int compare_stream(struct left_behind *self, struct pairing *pairing)
         verdict == DIAGNOSIS_HAVE_MAJORITY ? diagnosis_newest(&counted) : NULL;
     bool needs_repair = verdict != DIAGNOSIS_HAVE_MAJORITY && verdict != DIAGNOSIS_SILENT;
     struct family *family = pairing->family;
+    self->has_repair |= has_same_id(pairing) && (needs_repair || is_repaired(pairing));
     if (is_given_up(pairing) || (needs_repair && has_same_id(pairing))) {
         obstruct(family, "a repair decides about a part of it"); /* that will ask the store */
         return 0;
@@ -254,9 +260,11 @@ static int compare_stream(struct left_behind *self, struct pairing *pairing)
     int result = compare_records(self, pairing, replica, &facts);
     if (result == 0) {
         note_verdict(pairing, &facts);
+        enum history_verdict history = histories_compare(&facts);
+        self->has_own_records |= history == HISTORY_AHEAD || history == HISTORY_DIVERGED;
         pairing->has_later_groups =
-            histories_compare(&facts) != HISTORY_DIVERGED && !self->takes_nothing &&
-            !self->is_last_owner && !self->is_source_of_former &&
+            history != HISTORY_DIVERGED && !self->takes_nothing && !self->is_last_owner &&
+            !self->is_source_of_former &&
             (has_same_id(pairing) || pairing->saved->time_us > own->created_us);
     }
     return result;
@@ -409,6 +417,27 @@ int left_behind_find(struct left_behind *self)
     }
     pair_streams(self);
     return compare_all(self);
+}
+
+/* Each start adds to the revision, and so does the hold. So a copy of the disks that has only been
+ * started can have a higher revision than its original after a few changes. */
+static bool has_later_revision(const struct left_behind *self, const struct lost_copy *copy)
+{
+    enum { IDLE_ENTRIES_MAX = 32 };
+    bool is_idle = self->census.is_on_hold && !self->has_own_records;
+    return copy->revision + (is_idle ? IDLE_ENTRIES_MAX : 0) > self->census.revision;
+}
+
+bool left_behind_has_catalogue(const struct left_behind *self)
+{
+    const struct lost_copy *copy = self->live.copies[0];
+    if (copy->error != 0 || copy->list == NULL || self->is_last_owner || self->has_given_up ||
+        self->takes_nothing) {
+        return false;
+    }
+    return self->wish.is_own ? !self->has_repair && has_later_revision(self, copy)
+                             : self->is_restored_from_former && self->restored->users &&
+                                   copy->list->saved_us > self->restored_us;
 }
 
 void left_behind_put_losses(const struct left_behind *self, struct buf *out)

@@ -44,6 +44,8 @@ struct left_behind {
     bool is_restored_from_former;
     bool is_source_of_former; /* then the last owner may be a drill, so nothing is taken */
     bool has_given_up;        /* a repair has given up what the store had more */
+    bool has_repair;          /* a repair takes the store's catalogue, or has done so */
+    bool has_own_records;     /* some stream has records that the store lacks */
     uint64_t restored_us;     /* when the first stream was restored here; 0: never */
 };
 
@@ -62,6 +64,9 @@ static inline bool pairing_is_live(const struct pairing *self)
 {
     return self->own != NULL && self->own->stream->deleted_us == 0;
 }
+
+/* Has the store's catalogue changes that this cluster should take? */
+bool left_behind_has_catalogue(const struct left_behind *self);
 
 /* Append a line for each thing that cannot be taken. */
 void left_behind_put_losses(const struct left_behind *self, struct buf *out);

@@ -26,21 +26,9 @@ static void comparison_release(struct comparison *self)
     SCAN_FREE(&self->own);
 }
 
-static bool has_newer_catalogue(const struct left_behind *found)
-{
-    const struct lost_copy *copy = found->live.copies[0];
-    if (copy->error != 0 || copy->list == NULL || found->is_last_owner || found->has_given_up ||
-        found->takes_nothing) {
-        return false;
-    }
-    return found->wish.is_own ? copy->revision > found->census.revision
-                              : found->is_restored_from_former && found->restored->users &&
-                                    copy->list->saved_us > found->restored_us;
-}
-
 static int compare(const struct left_behind *found, struct comparison *ret)
 {
-    if (!has_newer_catalogue(found)) {
+    if (!left_behind_has_catalogue(found)) {
         return 0;
     }
     const struct lost_copy *copy = found->live.copies[0];
@@ -114,6 +102,40 @@ static int replace_user(struct ctl *ctl, const struct comparison *self, const Ra
     return result == 0 && saved != NULL ? lost_access_user(ctl, saved, UINT64_MAX) : result;
 }
 
+static bool has_quota(const Railgun__AccessOk *own, const Railgun__Quota *saved)
+{
+    for (size_t i = 0; i < own->n_quotas; i++) {
+        const Railgun__Quota *each = own->quotas[i];
+        if (strcmp(each->namespace_, saved->namespace_) == 0) {
+            return each->streams == saved->streams && each->groups == saved->groups &&
+                   each->bytes == saved->bytes && each->connections == saved->connections &&
+                   each->publish_rate == saved->publish_rate;
+        }
+    }
+    return false;
+}
+
+/* A quota that only this cluster has stays. */
+static int take_quotas(struct ctl *ctl, const struct users *saved)
+{
+    LOCAL_MESSAGE(Railgun__AccessOk, own);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__QUOTAS)};
+    int result = access_fetch(ctl, &request, "compare the quotas", &own);
+    request.op = RAILGUN__ACCESS__OP__SET_QUOTA;
+    for (size_t i = 0; result == 0 && i < users_quota_count(saved); i++) {
+        Railgun__Quota quota = *users_quota_at(saved, i);
+        quota.has_streams = quota.has_groups = quota.has_bytes = true; /* 0 removes a limit */
+        quota.has_connections = quota.has_publish_rate = true;
+        request.quota = &quota;
+        if (!has_quota(own, &quota)) {
+            ctl_note("namespace '%s' gets the quota in the store's newer catalogue",
+                     quota.namespace_);
+            result = ASK(ctl, &request, "take a quota from the store", NULL);
+        }
+    }
+    return result;
+}
+
 int newer_users_take(const struct left_behind *found)
 {
     struct comparison self = {0};
@@ -132,8 +154,13 @@ int newer_users_take(const struct left_behind *found)
             is_newer |= saved->tokens[j]->created_us > self.parted_us &&
                         !has_token(own, saved->tokens[j]->token_id);
         }
-        result = is_newer ? lost_access_user(found->ctl, saved, self.parted_us) : 0;
+        if (is_newer) {
+            ctl_note("user '%s' and its tokens are taken from the store's newer catalogue",
+                     saved->name);
+            result = lost_access_user(found->ctl, saved, self.parted_us);
+        }
     }
+    result = result == 0 && self.own != NULL ? take_quotas(found->ctl, self.saved) : result;
     hash_destroy(&names);
     comparison_release(&self);
     return result;

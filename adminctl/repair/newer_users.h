@@ -7,7 +7,7 @@
 
 #include "adminctl/repair/left_behind.h"
 
-/* Make them here, and print each loss of a user, a token or a right. */
+/* Make them here, and those of quotas. Prints each change. */
 int newer_users_take(const struct left_behind *found);
 
 #endif

@@ -9,12 +9,14 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/wire/log.view.h"
 #include "common/wire/rewind.h"
 
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "adminctl/store/cmd_restore.h"
+#include "adminctl/store/store_hold.h"
 
 typedef bool pairing_test_fn(const struct pairing *pairing);
 typedef int pairing_fn(struct ctl *inside, const struct pairing *pairing);
@@ -170,6 +172,17 @@ static uint64_t has_nothing(void *ud, struct span target)
     return 0;
 }
 
+/* The position up to which all outputs of the group were stored in their targets. */
+static uint64_t safe_position(const struct lost_stream *saved, const struct backup_group *group)
+{
+    struct span state = buf_span(&saved->outbox);
+    uint64_t safe = rewind_floor(state, group->id, has_nothing, NULL);
+    VIEW_EACH (txn_output, output, stream_state_view(state).outbox) {
+        safe = output.group_id == group->id ? min_u64(safe, output.floor) : safe;
+    }
+    return safe;
+}
+
 /* A group never goes back, and never passes a message whose outputs may be missing here. */
 static int take_group(struct ctl *inside, const struct pairing *pairing, struct backup_group *group)
 {
@@ -183,7 +196,7 @@ static int take_group(struct ctl *inside, const struct pairing *pairing, struct 
     if (error != 0 && error != ERR_NOT_FOUND) {
         return ask_explain(inside, error, refusal, "compare a group with the store");
     }
-    uint64_t safe = rewind_floor(buf_span(&pairing->saved->outbox), group->id, has_nothing, NULL);
+    uint64_t safe = safe_position(pairing->saved, group);
     group->position = min_u64(min_u64(group->position, safe), pairing->own_end - 1);
     if (error == 0 && (answer->group == NULL || answer->group->floor >= group->position)) {
         return 0;
@@ -210,7 +223,8 @@ int take_newer_streams(struct left_behind *found, bool *ret_is_complete)
         takes_any |= family_is_taken(found->pairings[i].family);
     }
     *ret_is_complete = true;
-    int result = takes_any ? delete_replaced(found) : 0;
+    int result = takes_any ? store_hold_replace(found->ctl) : 0;
+    result = result == 0 && takes_any ? delete_replaced(found) : result;
     result = result == 0 && takes_any ? restore_taken(found, ret_is_complete) : result;
     return result == 0 ? each_pairing(found, takes_groups, take_groups) : result;
 }

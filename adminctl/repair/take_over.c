@@ -6,12 +6,14 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 #include "adminctl/repair/command.h"
+#include "adminctl/repair/newer_routes.h"
 #include "adminctl/repair/newer_users.h"
 #include "adminctl/repair/take_newer.h"
 #include "adminctl/store/key_file.h"
@@ -75,17 +77,34 @@ static int prepare(struct taking *self, Railgun__ClusterOk **ret_answer)
     return result;
 }
 
+/* Append the beginning of the object `owner`: the cluster's ID and mark. Nothing if it is missing. */
+static int read_mark(struct ctl *ctl, struct buf *out)
+{
+    char *refusal = NULL;
+    int result = lost_read(ctl, "owner", 0, OWNER_BYTES, out, &refusal);
+    out->size = out->size < OWNER_MARK_BYTES ? out->size : OWNER_MARK_BYTES;
+    if (result == 0 && refusal != NULL) {
+        result = ctl_refuse(ERR_TIER_UNAVAILABLE,
+                            "the store does not say who owns it: %s. Repeat the command", refusal);
+    }
+    mem_free(refusal);
+    return result;
+}
+
 /* If an interrupted take-over has replaced the object `owner`, raftd knows the former owner. */
 static int find_former(struct taking *self, Railgun__ClusterOk **ret_answer)
 {
     struct uuid own;
+    LOCAL_BUF(mark);
     int result = store_ask(self->ctl, RAILGUN__CLUSTER__OP__STORE_KEY, "use the store", ret_answer);
     result = result == 0 ? lost_own_cluster(self->ctl, &own) : result;
-    result = result == 0 ? lost_owner(self->ctl, &self->former) : result;
+    result = result == 0 ? read_mark(self->ctl, &mark) : result;
     if (result != 0 || (*ret_answer)->store == NULL) {
         return result != 0 ? result : ctl_refuse(ERR_NOT_FOUND, "the store was just unset");
     }
     const Railgun__StoreInfo *store = (*ret_answer)->store;
+    struct span rest = buf_span(&mark);
+    (void) uuid_parse(str_take(&rest, ' '), &self->former); /* else it stays nil */
     buf_append(&self->keys, bytes_of(store->master_key));
     OPENSSL_cleanse(store->master_key.data, store->master_key.len);
     if (!uuid_equal(&self->former, &own)) {
@@ -132,21 +151,12 @@ static int take_newer(struct taking *self, const Railgun__StoreRestored *restore
     if (result == 0 && losses.size != 0 && is_last) {
         ctl_note("the take-over gives up what only the store has of:%s", buf_text(&losses));
     }
-    /* Users come first: the catalogue's revision tells whether the store's are newer. */
+    /* These two come first: the catalogue's revision tells whether the store's is newer. */
     result = result == 0 ? newer_users_take(&found) : result;
+    result = result == 0 ? newer_routes_take(&found) : result;
     result = result == 0 ? take_newer_streams(&found, &is_complete) : result;
     self->is_incomplete |= !is_complete;
     left_behind_release(&found);
-    return result;
-}
-
-/* Append the beginning of the object `owner`: the cluster's ID and mark. */
-static int read_mark(struct ctl *ctl, struct buf *out)
-{
-    char *refusal = NULL;
-    int result = lost_read(ctl, "owner", 0, OWNER_BYTES, out, &refusal);
-    out->size = out->size < OWNER_MARK_BYTES ? out->size : OWNER_MARK_BYTES;
-    mem_free(refusal);
     return result;
 }
 
@@ -227,13 +237,14 @@ static int store_take_over(struct ctl *ctl)
 const struct command take_over_commands[] = {
     {.usage = "adminctl store take-over [URL] [--key FILE] [--accept-loss [--take-nothing]] --yes",
      .summary = "use a store that another cluster has used",
-     .help = "Let this cluster store and delete objects in a store that another cluster uses, or a "
-             "copy of this one. The other one then stores and deletes nothing there any more. "
-             "Without a URL, it is the store in use.\nFirst it takes what the store has beyond "
-             "this cluster: records, streams, timers, groups and users. If the command is "
-             "interrupted, repeat it.\nIf this cluster has lost its master key, give it back with "
-             "--key.\nExit code 4: the disks were restored, and `adminctl stream repair --all` "
-             "must come first; or something would be lost, and --accept-loss was not given.",
+     .help =
+         "Let this cluster store and delete objects in a store that another cluster uses, or a "
+         "copy of this one. The other one then stores and deletes nothing there any more. "
+         "Without a URL, it is the store in use.\nFirst it takes what the store has beyond "
+         "this cluster: records, streams, timers, groups, bindings and users. If the command is "
+         "interrupted, repeat it.\nIf this cluster has lost its master key, give it back with "
+         "--key.\nExit code 4: the disks were restored, and `adminctl stream repair --all` "
+         "must come first; or something would be lost, and --accept-loss was not given.",
      OPTIONS(store_take_over_specs),
      .run = store_take_over},
     {0},

@@ -29,17 +29,38 @@ int store_hold_begin(struct ctl *ctl)
     return result;
 }
 
-int store_hold_end(struct ctl *ctl)
+/* Below level 7, a restore has no hold, and RESUME would end any hold. */
+static int ask_level(struct ctl *ctl, bool *ret_has_causes)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     Railgun__Cluster status = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__SET)};
+    int result = ASK(ctl, &status, "ask for the cluster's level", &answer);
+    *ret_has_causes = result == 0 && answer->level >= CLUSTER_LEVEL_SEVEN;
+    return result;
+}
+
+int store_hold_replace(struct ctl *ctl)
+{
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__HOLD)};
+    bool has_causes = false;
+    int result = ask_level(ctl, &has_causes);
+    result = has_causes ? ASK(ctl, &request, "put the cluster on hold", NULL) : result;
+    if (result == 0 && has_causes) {
+        ctl_note("the cluster is on hold until this command has succeeded");
+    }
+    return result;
+}
+
+int store_hold_end(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__RESUME),
                                 WITH(hold, HOLD_OLD_COPY)};
-    int result = ASK(ctl, &status, "ask for the cluster's level", &answer);
-    if (result != 0 || answer->level < CLUSTER_LEVEL_SEVEN) { /* it would end any hold */
+    bool has_causes = false;
+    int result = ask_level(ctl, &has_causes);
+    if (!has_causes) {
         return result;
     }
-    SCAN_FREE(&answer);
     result = ASK(ctl, &request, "end the hold", &answer);
     return result == 0 && answer->n_unconfirmed != 0
                ? ctl_refuse(ERR_TIMEOUT,

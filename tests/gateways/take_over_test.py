@@ -167,6 +167,86 @@ def test_queues_get_their_later_messages_and_acknowledgements(_: Node) -> None:
                 assert b"".join(dict.fromkeys(got)) == wanted, (queue, got)  # a move may repeat
 
 
+def is_on_hold(node: Node) -> bool:
+    return "on_hold" in attempt(node, "cluster status -o json").stdout
+
+
+def test_later_bindings_exchanges_and_quotas_are_taken(_: Node) -> None:
+    with with_store() as (real, store):
+        channel = channel_of(real)
+        for name in "front", "back":
+            channel.exchange_declare(name, durable=True)
+        channel.queue_declare("jobs", durable=True)
+        channel.queue_bind("jobs", "back", "old")
+        do(real, "quota set default --streams 50", "store ship")
+        with restored(store) as drill:
+            channel.exchange_declare("later", durable=True)
+            channel.exchange_bind("back", "front", "old")
+            channel.queue_bind("jobs", "later", "new")
+            channel.connection.close()
+            do(real, "quota set default --streams 77", "store ship", "down")
+            do(drill, "store take-over --yes")
+            channel = channel_of(drill)
+            for exchange, key in ("back", "old"), ("front", "old"), ("later", "new"):
+                channel.basic_publish(exchange, key, exchange, mandatory=True)
+                assert channel.basic_get("jobs", auto_ack=True)[2] == exchange.encode()
+            assert "77" in do(drill, "quota ls")
+
+
+def test_an_old_copy_takes_a_single_change_of_its_users(_: Node) -> None:
+    with with_store() as (node, _store):
+        do(node, "stream ensure s", "user add gone --role read", "store ship")
+        copy_disk(node)
+        do(node, "user delete gone --yes gone", "store ship")
+        put_disk_back(node)
+        node.up()
+        wait_for(lambda: is_on_hold(node))
+        do(node, "store take-over --yes")
+        assert "gone" not in do(node, "user ls").split()
+
+
+def test_a_user_that_is_deleted_after_a_repair_stays_deleted(_: Node) -> None:
+    with with_store() as (node, _store):
+        do(node, "stream ensure s", "pub s 1", "user add ann --role read", "store ship")
+        copy_disk(node)
+        do(node, *(f"quota set default --streams {most}" for most in range(10, 40)), "store ship")
+        put_disk_back(node)
+        do(node, f"node restored {node.dir}")
+        node.up()
+        wait_for(lambda: attempt(node, "stream repair s").returncode == 4)
+        do(node, "stream repair --all --accept-loss", "user delete ann --yes ann")
+        do(node, "cluster resume", "store take-over --yes")
+        assert "ann" not in do(node, "user ls").split()
+
+
+def test_a_replaced_stream_keeps_its_position_after_old_dead_letters(_: Node) -> None:
+    with with_store() as (real, store):
+        do(real, "stream ensure s", "group ensure s g --dlq dead --dlq-max-failed 1")
+        do(real, "pub s bad", "pub s 1", "pub s 2")
+        real.adminctl("consume", "s", "-g", "g", "-n", "2", "--exec", "grep -qv bad")
+        wait_for(lambda: do(real, "read dead") == "bad")
+        do(real, "store ship")
+        with restored(store) as drill:
+            do(real, "pub s 3", "store ship", "down")
+            do(drill, "store take-over --yes")
+            assert do(drill, "consume s -g g -n 1") == "3"
+
+
+def test_a_cluster_is_on_hold_while_its_streams_are_replaced(_: Node) -> None:
+    with with_store() as (real, store):
+        do(real, "stream ensure s", "pub s 1", "quota set default --streams 1 --bytes 1k", "store ship")
+        with restored(store) as drill:
+            do(drill, "cluster resume")
+            do(real, "pub s 2", "store ship", "down")
+            command = drill.command("store", "take-over", "--yes")
+            with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as running:
+                assert running.stderr and any("is replaced" in line for line in running.stderr)
+                running.kill()
+            assert is_on_hold(drill)
+            do(drill, "store take-over --yes")
+            assert do(drill, "read s") == "1 2" and not is_on_hold(drill)
+
+
 def test_ship_fills_an_emptied_store_again(_: Node) -> None:
     with with_store() as (node, store):
         do(node, "stream ensure s", "pub s 1", "user add ann --role read", "store ship")
