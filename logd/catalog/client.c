@@ -851,7 +851,7 @@ bool catalog_client_expire_group(struct logd *logd, struct stream *stream, uint6
     VIEW_WRITE(&meta, catalog_delete, WITH(namespace_, name_path_namespace(stream_path(stream))),
                WITH_MESSAGE(delete_, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
                             WITH(name, stream_name(stream)), WITH(group, span_of(name)),
-                            .now = is_queue && queue_is_empty(stream->groups),
+                            .now = is_queue && queue_needs_no_grace(stream->groups),
                             .stream_id = is_queue ? uuid_span(stream_id(stream)) : span_of("")),
                WITH(group_id, group_id));
     if (is_queue) {

@@ -38,6 +38,7 @@ struct queue {
     } head;             /* as it was last read */
     uint64_t ask_at_ms; /* for the deletion */
     bool is_given_up;   /* it has had an END with `accept_loss` */
+    bool is_mirrored;   /* a copier has asked this leader for the state */
 };
 
 /* Part of struct member. */
@@ -115,7 +116,7 @@ bool queue_end_must_wait(struct groups *self, const struct group_control_view *a
 void queue_control(struct groups *self, const struct group_control_view *ask, uint64_t ticket,
                    uint16_t type);
 uint64_t queue_end_turn(struct groups *self);
-/* Would an undelete bring back no message? */
-bool queue_is_empty(const struct groups *self);
+/* Would an undelete bring back no message, and does no mirror have to learn of the deletion? */
+bool queue_needs_no_grace(const struct groups *self);
 
 #endif

@@ -70,10 +70,10 @@ static int discard(struct groups *self)
     return error;
 }
 
-bool queue_is_empty(const struct groups *self)
+bool queue_needs_no_grace(const struct groups *self)
 {
     const struct stream *stream = self->stream;
-    if (self->queue == NULL ||
+    if (self->queue == NULL || self->queue->is_mirrored || stream->outbox.copier_count != 0 ||
         stream_spec_view(entry_config_view(buf_span(&stream->config)).spec).timers ||
         stream->next_proposed != stream_stable_offset(stream)) {
         return false;

@@ -9,6 +9,7 @@
 #include "common/wire/series.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/forward.h"
+#include "logd/consumers/queue.h"
 #include "logd/consumers/source_group.h"
 #include "logd/ids/export.h"
 #include "logd/stream/body.h"
@@ -231,6 +232,9 @@ static int answer_state(struct groups *groups, const struct read_state_view *ask
     VIEW_WRITE(&state, source_state, .end_offset = stream->next_offset,
                .first_offset = stream->first_offset,
                .timer_mark = buf_span(&stream->removal.timer_mark));
+    if (ask->has_known && groups->queue != NULL) {
+        groups->queue->is_mirrored = true;
+    }
     struct copier_view copier = copier_view(ask->copier);
     if (copier.end < SERIES_LIST) {
         keep_note_copier(stream, &copier);

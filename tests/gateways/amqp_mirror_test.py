@@ -181,6 +181,18 @@ def test_a_users_own_stream_with_the_relays_name_switches_like_any_other(node: N
     assert west.do(f"read {RELAY} -f %p,") == "first,second,"
 
 
+def test_the_only_queue_ends_empty_and_leaves_no_copy(node: Node) -> None:
+    east, west = Site(node, "only"), Site(WEST, "only")
+    with channel_at(east) as channel:
+        channel.queue_declare("lone", durable=True)
+        assert not mirror(west, east, "--streams lone")
+        west.do("mirror verify m")
+        assert streams(west) == {"lone"}
+        channel.queue_delete("lone")
+    wait_for(lambda: not streams(west))
+    west.do("mirror delete m --yes m")
+
+
 def test_an_ended_queue_leaves_no_copy(node: Node) -> None:
     east, west = sites(node, "ended")
     with channel_at(east) as channel:
