@@ -216,6 +216,9 @@ static const char *stream_problem(const struct catalog_stream *stream,
     if (spec->has_restoring && !spec->restoring && stream_spec_view(stream->spec).restoring) {
         return "ending a restore needs manage";
     }
+    if (spec->awaits != NULL && !span_is(stream_spec_view(stream->spec).awaits, spec->awaits)) {
+        return "beginning or ending a hold needs manage";
+    }
     return version > stream->version && spec->has_delete_grace_ms &&
                    spec->delete_grace_ms < stream_spec_view(stream->spec).delete_grace_ms
                ? "a shorter delete_grace_ms needs manage"

@@ -20,6 +20,7 @@ TEST_WITHIN(who_may_only_ensure_removes_no_records_and_no_groups, 180)
                 "for limit in '--max-records 1' '--max-bytes 1k' '--max-age 1s' "
                 "'--retention acked' '--delete-grace 0'; do "
                 "denied as shop stream set orders $limit --allow-data-loss; done; "
+                "denied as shop stream set orders awaits=other; "
                 "denied as shop group set orders bills --inactive-ttl 1s; "
                 "as shop group ensure orders europe --filter 'eu.#'; "
                 "for group in bills europe; do "
