@@ -186,7 +186,10 @@ def test_not_even_an_operator_writes_to_the_relay(node: Node) -> None:
     amqp, link = Link(node), rights_native.Link(node, "")
     amqp.channel.queue_declare(*dead_letters("mortal", "amq.fanout"))
     source, group = {"stream": "mortal", "group": "queue"}, {"name": "mortal", "group": "other"}
-    assert not link.may("timers", {"stream": RELAY, "op": "CANCEL", "name": "x"})
+    cancel = {"stream": RELAY, "op": "CANCEL", "name": "x"}  # only an operator may do that
+    assert link.may("timers", cancel)
+    user = rights_native.Link(node, token_of(node, "program", "--role=write,consume"))
+    assert not user.may("timers", cancel)
     for name in RELAY, f"{RELAY}._timers":
         records, dead = {"stream": name, "batch": BATCH}, {"dlq": {"stream": name}}
         assert not link.may("publish", records)
