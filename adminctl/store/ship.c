@@ -16,6 +16,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/health.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "adminctl/store/missing.h"
@@ -29,6 +30,7 @@ enum {
     PAGE = 1000,           /* names in a list */
     SAY_MS = 5000,         /* how often to say what is left */
     TERMINAL_MS = 1000,    /* on a terminal, when to say it for the first time */
+    FULL_MS_MAX = 30000,   /* without progress while a disk is full */
 };
 
 struct shipping {     /* a stream that is not in the store yet */
@@ -49,6 +51,7 @@ struct ships {
     int say_ms;         /* time until the next note */
     uint64_t said_left; /* records, at the last note */
     size_t said_done;
+    int still_ms;    /* for how long the notes have shown no progress */
     int lost;        /* the exit code if the store lacks records or outputs */
     struct buf wait; /* why uploads to the store wait; "": they do not */
 };
@@ -157,9 +160,12 @@ static void say(struct ships *self)
     for (size_t i = self->done; i < self->count; i++) {
         left += self->items[i].left;
     }
+    bool is_still =
+        self->wait.size == 0 && left == self->said_left && self->done == self->said_done;
+    self->still_ms = is_still ? self->still_ms + SAY_MS : 0;
     if (self->wait.size != 0) {
         buf_printf(&why, ": %s", buf_text(&self->wait));
-    } else if (left == self->said_left && self->done == self->said_done) {
+    } else if (is_still) {
         bool is_plain = first->namespace_ == NULL || strcmp(first->namespace_, NAME_NAMESPACE) == 0;
         buf_printf(&why, ". Stream '%s%s%s' does not go on: %s", is_plain ? "" : first->namespace_,
                    is_plain ? "" : "/", first->name, first->fact);
@@ -168,6 +174,23 @@ static void say(struct ships *self)
              buf_text(&why));
     self->said_left = left;
     self->said_done = self->done;
+}
+
+/* logd copies records into a file before it uploads them, so a disk can be too full for that. */
+static int refuse_if_full(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    int result = health_ask_once(ctl, "ask why the uploads stand still", &answer);
+    const Railgun__Health *health = result == 0 ? answer->health : NULL;
+    for (size_t i = 0; result == 0 && health != NULL && i < health->n_reasons; i++) {
+        if (strcmp(or_empty(health->reasons[i]->kind), "disk_full") == 0) {
+            result = ctl_fail_with(ERR_STORAGE_FULL, or_empty(health->reasons[i]->text),
+                                   "an upload needs a few MiB on the disk: free some space, and "
+                                   "run this command again",
+                                   "cannot upload all records");
+        }
+    }
+    return result;
 }
 
 /* Wait for the streams of the first namespace that has some left. */
@@ -184,6 +207,7 @@ static int wait_for_namespace(struct ctl *ctl, struct ships *self)
         }
         if (self->say_ms <= 0) {
             say(self);
+            result = self->still_ms >= FULL_MS_MAX ? refuse_if_full(ctl) : 0;
             self->say_ms = SAY_MS;
         }
         (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
@@ -301,7 +325,8 @@ const struct command ship_commands[] = {
      .help = "Upload now all records that the streams of all namespaces have; with -N, only those "
              "of that namespace. What the store has lost is uploaded again. Exit code 0 means "
              "that a restore would bring all of it back. "
-             "The wait has no time limit: the timeout applies to each answer of the node.",
+             "The wait has no time limit, unless a full disk stops the uploads: the timeout "
+             "applies to each answer of the node.",
      OPTIONS(store_ship_specs),
      .run = store_ship},
     {0},

@@ -3,6 +3,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -12,7 +13,7 @@ from typing import Any
 
 from amqp_monitor_test import channel_of, get
 from amqp_wire import Wire, message
-from gateway_node import Node, Skipped, main, run, wait_for
+from gateway_node import PATIENCE, Node, Skipped, main, run, wait_for
 from pika.spec import Basic, Channel, Confirm, Connection, Queue  # type: ignore[import]
 
 
@@ -88,6 +89,19 @@ def jam(node: Node, queue: str) -> None:
                 break
             wire.send(Basic.Reject(job.delivery_tag, requeue=True))
     assert not is_refused(node, "bait")  # it is not durable, so it may take the rest
+
+
+def test_ship_fails_if_the_disk_has_no_room_for_an_upload(_: Node) -> None:
+    with small_node() as node:
+        (node.dir / "store").mkdir()
+        node.adminctl("store", "set", f"dir:{node.dir}/store")
+        node.adminctl("stream", "ensure", "s")
+        node.adminctl("pub", "s", stdin=os.urandom(200_000).hex())
+        disk = node.dir / "data/logd"
+        run("mount", "-o", f"remount,size={shutil.disk_usage(disk).used}", disk)
+        command = node.command("store", "ship")
+        ship = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE)
+        assert ship.returncode == 5 and "full disk" in ship.stderr, ship.stderr
 
 
 def test_a_full_disk_is_an_alarm(_: Node) -> None:
