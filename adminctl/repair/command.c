@@ -377,6 +377,10 @@ static int stream_repair(struct ctl *ctl)
     repairing.options.from = given_from != UINT64_MAX ? (uint32_t) given_from : 0;
     int result = ctl_connect(ctl);
     result = result == 0 ? run(&repairing) : result;
+    if (result == 0 && repairing.census.is_on_hold) {
+        ctl_note("the cluster is still on hold. Check users, tokens and fences, and then run: "
+                 "adminctl cluster resume");
+    }
     for (size_t i = 0; i < repairing.count; i++) {
         buf_release(&repairing.repairs[i].replicas);
     }

@@ -214,8 +214,9 @@ def test_a_user_that_is_deleted_after_a_repair_stays_deleted(_: Node) -> None:
         do(node, f"node restored {node.dir}")
         node.up()
         wait_for(lambda: attempt(node, "stream repair s").returncode == 4)
-        do(node, "stream repair --all --accept-loss", "user delete ann --yes ann")
-        do(node, "cluster resume", "store take-over --yes")
+        repaired = attempt(node, "stream repair --all --accept-loss")
+        assert repaired.returncode == 0 and "adminctl cluster resume" in repaired.stderr
+        do(node, "user delete ann --yes ann", "cluster resume", "store take-over --yes")
         assert "ann" not in do(node, "user ls").split()
 
 
