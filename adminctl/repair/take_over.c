@@ -77,7 +77,7 @@ static int prepare(struct taking *self, Railgun__ClusterOk **ret_answer)
     return result;
 }
 
-/* Append the beginning of the object `owner`: the cluster's ID and mark. Nothing if it is missing. */
+/* Append the beginning of the object `owner`: the cluster's ID and mark, if it exists. */
 static int read_mark(struct ctl *ctl, struct buf *out)
 {
     char *refusal = NULL;
