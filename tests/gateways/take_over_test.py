@@ -235,7 +235,8 @@ def test_a_replaced_stream_keeps_its_position_after_old_dead_letters(_: Node) ->
 
 def test_a_cluster_is_on_hold_while_its_streams_are_replaced(_: Node) -> None:
     with with_store() as (real, store):
-        do(real, "stream ensure s", "pub s 1", "quota set default --streams 1 --bytes 1k", "store ship")
+        do(real, "stream ensure s", "pub s 1")
+        do(real, "quota set default --streams 1 --bytes 1k", "store ship")
         with restored(store) as drill:
             do(drill, "cluster resume")
             do(real, "pub s 2", "store ship", "down")
