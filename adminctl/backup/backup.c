@@ -16,6 +16,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/cut_url.h"
 #include "common/wire/fields.h"
+#include "common/wire/offset_set.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -58,6 +59,7 @@ struct writing {
     unsigned restarts; /* because records were removed before they were read */
     char prefix[ARCHIVE_NAME_SIZE / 2]; /* of the stream's files */
     struct runs runs;                   /* of its timers */
+    struct offset_set blanks;           /* of a work queue */
     /* what the partitions before this one have written: */
     off_t earlier_bytes;
     size_t earlier_sums;
@@ -154,6 +156,9 @@ static int end_run(struct writing *self)
 static int take_blanks(struct writing *self, uint64_t end)
 {
     int result = self->next < end ? end_run(self) : 0;
+    if (self->next < end && self->backup.spec->retention != 0) {
+        offset_set_add(&self->blanks, self->next, end - 1);
+    }
     while (result == 0 && self->next < end) {
         self->run_first = self->next;
         self->run_count = (uint32_t) min_u64(end - self->next, CHUNK_BLANK_MAX);
@@ -376,6 +381,7 @@ static int write_description(struct writing *self)
 static int begin_files(struct writing *self, struct span stream, const char *prefix)
 {
     backup_release(&self->backup);
+    offset_set_release(&self->blanks);
     self->backup.name = mem_text(stream.data, stream.size);
     (void) str_format(self->prefix, sizeof(self->prefix), "%s", prefix);
     self->earlier_bytes = self->is_file ? lseek(self->archive.fd, 0, SEEK_CUR) : 0;
@@ -414,8 +420,11 @@ static int write_timers(struct writing *self)
     char room[NAME_SIZE_MAX];
     const char *name = STR_FORMAT(NAME_SIZE_MAX + 1, "%s", self->backup.name);
     const char *prefix = STR_FORMAT(ARCHIVE_NAME_SIZE, "%s", self->prefix);
-    int result = begin_files(self, timer_table_name(span_of(name), room),
-                             STR_FORMAT(ARCHIVE_NAME_SIZE, BACKUP_TIMERS "%s", self->prefix));
+    struct span table = timer_table_name(span_of(name), room);
+    const char *table_prefix = STR_FORMAT(ARCHIVE_NAME_SIZE, BACKUP_TIMERS "%s", prefix);
+    int result = moved_join_series(
+        self->ctl, STR_FORMAT(NAME_SIZE_MAX + 1, "%.*s", (int) table.size, table.data));
+    result = result == 0 ? begin_files(self, table, table_prefix) : result;
     result = result == 0 ? write_table(self) : result;
     result = result == 0 ? transactions_await(self->ctl, name, self->runs.end) : result;
     return result == 0 ? begin_files(self, span_of(name), prefix) : result;
@@ -451,8 +460,10 @@ static int write_stream(struct writing *self)
     backup_name_groups(&self->backup, self->groups);
     self->partitions++;
     result = transactions_await_outputs(self->ctl, &self->backup);
-    result = result == 0 ? moved_read(self->ctl, &self->backup, &self->runs.waiting) : result;
     result = result == 0 ? write_waiting_runs(self) : result;
+    result = result == 0 ? moved_read(self->ctl, &self->backup, &self->blanks, &self->runs.waiting)
+                         : result;
+    result = result == 0 ? write_waiting_runs(self) : result; /* a restore may omit these chunks */
     result = result == 0 ? routing_save(self->ctl, &self->backup) : result;
     result = result == 0 ? awaits_save(self->ctl, &self->backup) : result;
     return result == 0 ? write_description(self) : result;
@@ -461,7 +472,9 @@ static int write_stream(struct writing *self)
 static int write_next_partition(struct writing *self)
 {
     const char *name = PARTITION_NAME(self->ctl->partitions->topic, self->partitions);
-    int result = begin_files(self, span_of(name), BACKUP_PREFIX(self->partitions));
+    int result = moved_join_series(self->ctl, name);
+    result =
+        result == 0 ? begin_files(self, span_of(name), BACKUP_PREFIX(self->partitions)) : result;
     return result == 0 ? write_stream(self) : result;
 }
 
@@ -559,6 +572,7 @@ static int stream_backup(struct ctl *ctl)
     archive_writer_release(&self.archive);
     backup_release(&self.backup);
     buf_release(&self.run);
+    offset_set_release(&self.blanks);
     buf_release(&self.runs.waiting);
     hash_destroy_all(&self.groups);
     return result;

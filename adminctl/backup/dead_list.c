@@ -83,6 +83,25 @@ void dead_list_name_stream(struct backup_group *group, uint64_t log_group, struc
                WITH_MESSAGE(dlqs, copied_dlq, .log_group = log_group, .name = name));
 }
 
+uint64_t dead_list_cut_named(struct backup_group *group, const char *name, uint64_t end)
+{
+    LOCAL_BUF(before);
+    uint64_t floor = UINT64_MAX;
+    buf_append(&before, buf_span(&group->dead_list));
+    VIEW_EACH (copied_dlq, dlq, copied_group_view(buf_span(&before)).dlqs) {
+        if (span_is(dlq.name, name)) {
+            floor = min_u64(floor, dead_list_cut(group, dlq.log_group, end));
+        }
+    }
+    bool lacks_names = copied_group_view(buf_span(&group->dead_list)).dlqs.count == 0;
+    VIEW_EACH (copied_dlq, dlq, copied_group_view(buf_span(&before)).dlqs) {
+        if (lacks_names) {
+            dead_list_name_stream(group, dlq.log_group, dlq.name);
+        }
+    }
+    return floor;
+}
+
 /* Leave out the offsets that the restored stream does not reach. Returns false if none is left. */
 static bool cut(struct buried_view *letters, const struct backup *backup)
 {

@@ -14,6 +14,8 @@ struct ranges *dead_list_log_groups(const struct backup_group *group);
 /* Forget those whose copies are from `end` on in the stream with this log group. Returns the offset
  * before the first one; UINT64_MAX: none. Call it before dead_list_name_stream. */
 uint64_t dead_list_cut(struct backup_group *group, uint64_t log_group, uint64_t end);
+/* The same for the stream with this name, after dead_list_name_stream. */
+uint64_t dead_list_cut_named(struct backup_group *group, const char *name, uint64_t end);
 /* Say which name the dead-letter stream with this log group has. */
 void dead_list_name_stream(struct backup_group *group, uint64_t log_group, struct span name);
 

@@ -26,6 +26,10 @@ void backup_release(struct backup *self)
         backup_group_release(&self->groups[i]);
     }
     mem_free(self->groups);
+    for (size_t i = 0; i < self->target_count; i++) {
+        mem_free(self->targets[i].name);
+    }
+    mem_free(self->targets);
     buf_release(&self->source_id);
     buf_release(&self->mirror);
     buf_release(&self->origins);
@@ -47,6 +51,13 @@ struct backup_group *backup_add_group(struct backup *self)
     self->groups = mem_resize(self->groups, self->group_count + 1, sizeof(*self->groups));
     self->groups[self->group_count] = (struct backup_group){0};
     return &self->groups[self->group_count++];
+}
+
+struct backup_target *backup_add_target(struct backup *self)
+{
+    self->targets = mem_resize(self->targets, self->target_count + 1, sizeof(*self->targets));
+    self->targets[self->target_count] = (struct backup_target){0};
+    return &self->targets[self->target_count++];
 }
 
 void backup_name_groups(const struct backup *self, struct hash *names)
@@ -116,6 +127,23 @@ static void put_exchanges(struct output *out, struct span exchanges)
     output_end(out);
 }
 
+static void put_targets(struct output *out, const struct backup *self)
+{
+    output_number(out, "moved_from", self->moved_from);
+    output_list(out, "targets");
+    for (size_t i = 0; i < self->target_count; i++) {
+        const struct backup_target *target = &self->targets[i];
+        output_object(out, NULL);
+        output_text(out, "name", span_of(target->name));
+        output_text(out, "stream_id", span_of(UUID_TEXT(&target->stream_id)));
+        output_number(out, "end", target->end);
+        output_number(out, "repeats_from", target->repeats_from);
+        output_number(out, "file_end", target->file_end);
+        output_end(out);
+    }
+    output_end(out);
+}
+
 void backup_write(const struct backup *self, struct buf *json)
 {
     struct output *out = output_new(OUTPUT_JSON);
@@ -157,6 +185,9 @@ void backup_write(const struct backup *self, struct buf *json)
     if (self->exchanges.size != 0) {
         put_exchanges(out, buf_span(&self->exchanges));
     }
+    if (self->target_count != 0 || self->moved_from != 0) {
+        put_targets(out, self);
+    }
     output_list(out, "groups");
     for (size_t i = 0; i < self->group_count; i++) {
         const struct backup_group *group = &self->groups[i];
@@ -165,6 +196,9 @@ void backup_write(const struct backup *self, struct buf *json)
         output_number(out, "version", group->version);
         if (group->has_position) {
             output_number(out, "position", group->position);
+        }
+        if (group->moved_from != 0) {
+            output_number(out, "moved_from", group->moved_from);
         }
         if (group->bypassed_first != 0) {
             output_number(out, "bypassed_first", group->bypassed_first);
@@ -258,6 +292,8 @@ static void take_group(struct reading *self, struct backup *backup)
         } else if (is(field, "position")) {
             group->has_position = true;
             group->position = take_number(parser);
+        } else if (is(field, "moved_from")) {
+            group->moved_from = take_number(parser);
         } else if (is(field, "bypassed_first")) {
             group->bypassed_first = take_number(parser);
         } else if (is(field, "bypassed_last")) {
@@ -334,6 +370,32 @@ static void take_stream_id(struct parser *parser, struct uuid *ret_id)
     mem_free(text);
 }
 
+static void take_target(struct reading *self, struct backup *backup)
+{
+    struct backup_target *target = backup_add_target(backup);
+    struct parser *parser = &self->parser;
+    struct text field;
+    (void) parser_expect(parser, '{');
+    for (bool first = true; parser_next_field(parser, first, &field); first = false) {
+        if (is(field, "name") && target->name == NULL) {
+            target->name = take_value(parser);
+        } else if (is(field, "stream_id")) {
+            take_stream_id(parser, &target->stream_id);
+        } else if (is(field, "end")) {
+            target->end = take_number(parser);
+        } else if (is(field, "repeats_from")) {
+            target->repeats_from = take_number(parser);
+        } else if (is(field, "file_end")) {
+            target->file_end = take_number(parser);
+        } else {
+            parser_skip(parser);
+        }
+    }
+    if (target->name == NULL) {
+        (void) parser_fail(parser, "a target has no name");
+    }
+}
+
 /* Files of format 6 and earlier call the default deduplication "off". */
 static void rename_default_dedup(Railgun__StreamSpec *spec)
 {
@@ -397,6 +459,10 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
             self.spec->epochs_above = take_number(parser);
         } else if (is(field, "groups") && self.groups == NULL) {
             take_list(&reading, &self, take_group);
+        } else if (is(field, "moved_from")) {
+            self.moved_from = take_number(parser);
+        } else if (is(field, "targets")) {
+            take_list(&reading, &self, take_target);
         } else if (is(field, "exchanges")) {
             take_list(&reading, &self, take_exchange);
         } else {
@@ -404,7 +470,8 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         }
     }
     if (self.name == NULL || self.spec == NULL || self.version == 0 || self.first_offset == 0 ||
-        self.next_offset < self.first_offset) {
+        self.next_offset < self.first_offset || self.moved_from > self.next_offset ||
+        (self.moved_from != 0 && self.moved_from < self.first_offset)) {
         (void) parser_fail(parser, "a field is missing or wrong");
     }
     if (parser->problem != NULL) {

@@ -30,6 +30,7 @@ struct backup_group {
     uint64_t version;
     bool has_position;       /* it was used */
     uint64_t position;       /* everything up to here is acknowledged */
+    uint64_t moved_from;     /* its lowest message that the file can move again; 0: none */
     uint64_t bypassed_first; /* as in GroupInfo; 0: none */
     uint64_t bypassed_last;
     uint64_t epoch; /* of an exclusive group; 0: not known */
@@ -46,6 +47,15 @@ struct backup_group {
 };
 
 void backup_group_release(struct backup_group *self);
+
+/* A stream to which messages were moved (moved.h). The numbers are its offsets. */
+struct backup_target {
+    char *name;
+    struct uuid stream_id;
+    uint64_t end;          /* after the newest moved message */
+    uint64_t repeats_from; /* the file can repeat the moves from here on */
+    uint64_t file_end; /* its own file of the same series has all below this; 0: none is older */
+};
 
 /* Zeroed is empty. Owns everything. */
 struct backup {
@@ -67,12 +77,16 @@ struct backup {
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;
+    uint64_t moved_from; /* the records from here on only repeat moves; 0: none do */
+    struct backup_target *targets;
+    size_t target_count;
 };
 void backup_release(struct backup *self);
 /* The stream whose timers it has; empty: it is no table of timers. */
 struct span backup_timers_of(const struct backup *self);
-/* Add an empty group. */
+/* These add an empty one. */
 struct backup_group *backup_add_group(struct backup *self);
+struct backup_target *backup_add_target(struct backup *self);
 /* Add the names of its groups to a set; free that with hash_destroy_all. */
 void backup_name_groups(const struct backup *self, struct hash *names);
 

@@ -14,6 +14,7 @@
 #include "common/gateways/timer_table.h"
 
 #include "adminctl/backup/awaits.h"
+#include "adminctl/backup/moved.h"
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/backup/restoring.h"
 #include "adminctl/base/partitions.h"
@@ -366,8 +367,12 @@ static int restore_run(struct restore *self)
     struct ctl *ctl = self->from.ctl;
     const struct restoring *first = &self->parts[0];
     bool is_whole = true;
+    bool lacks_moves = false;
     choose_names(self);
     int result = rebuild_check(ctl, first->stream);
+    for (uint32_t i = 0; result == 0 && i < self->count; i++) {
+        result = moved_choose_repeats(ctl, &self->parts[i].backup, &lacks_moves);
+    }
     result = result == 0 && self->count > 1 ? check_names(self) : result;
     result = result == 0 ? choose_max_age(self) : result;
     result = result == 0 ? awaits_prepare(&self->parts[0]) : result;
@@ -377,7 +382,7 @@ static int restore_run(struct restore *self)
     result =
         result == 0 ? rebuild_check_topic(ctl, first->stream, &first->backup, &is_whole) : result;
     bool is_partial = (!is_whole && given_partition == NOT_GIVEN) || rebuild_has_omitted();
-    return result == 0 && is_partial ? CTL_FAILED : result;
+    return result == 0 && (is_partial || lacks_moves) ? CTL_FAILED : result;
 }
 
 static int stream_restore(struct ctl *ctl)

@@ -186,11 +186,12 @@ static void counts_take(struct member *member, const struct ack_view *ack)
 static void note_relayed(struct groups *self, const struct member *member,
                          const struct ack_view *ack)
 {
+    uint64_t group_id = group_replicated(member->hosted->group)->id;
     VIEW_EACH (offset_range, range, ack->ranges) {
-        keep_note_inputs(self->stream, range.first, range.last);
+        keep_note_inputs(self->stream, group_id, range.first, range.last);
     }
     VIEW_EACH (moved, moved, ack->moved) {
-        keep_note_arrival(self->stream, group_replicated(member->hosted->group)->id, &moved);
+        keep_note_arrival(self->stream, group_id, &moved);
     }
 }
 

@@ -397,7 +397,7 @@ static void move_note(struct groups *groups, struct hosted *hosted, const struct
         moved_tell(groups, hosted, first, first + run - 1);
         group_note_moved(hosted->group, first, first + run - 1, dlq_offsets[i],
                          move->dlq_log_group);
-        keep_note_inputs(groups->stream, first, first + run - 1);
+        keep_note_inputs(groups->stream, move->group_id, first, first + run - 1);
         arrival.end = max_u64(arrival.end, dlq_offsets[i] + run);
         i += run;
     }

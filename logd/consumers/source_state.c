@@ -115,11 +115,8 @@ uint64_t groups_settings_sum(const struct groups *self)
     return sum;
 }
 
-/* Say what has become of the messages that count as finished by now. */
-static void append_needs(const struct stream *stream, struct buf *state)
+static void append_ends(const struct stream *stream, const struct ranges *fed, struct buf *state)
 {
-    const struct ranges *fed = stream->outbox.fed;
-    uint64_t keep_from = UINT64_MAX;
     RANGE_EACH (run, fed) {
         for (uint64_t log_group = run.first; log_group <= run.last; log_group++) {
             struct span path = forward_path(forward_find(stream->logd->forwarder, log_group));
@@ -128,6 +125,14 @@ static void append_needs(const struct stream *stream, struct buf *state)
                 WITH_MESSAGE(needs, stream_end, .stream = name_path_name(path), .end = run.value));
         }
     }
+}
+
+/* Say what has become of the messages that count as finished by now. */
+static void append_needs(const struct stream *stream, struct buf *state)
+{
+    const struct ranges *fed = stream->outbox.fed;
+    uint64_t keep_from = UINT64_MAX;
+    append_ends(stream, fed, state);
     LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
         LIST_EACH (struct outbox_output, output, &target->outputs, node) {
             keep_from = min_u64(keep_from, output->first);
@@ -211,6 +216,40 @@ static bool moves_messages(const struct groups *self)
     return moves;
 }
 
+static void append_series_floors(const struct groups *self, struct buf *state)
+{
+    const struct ranges *inputs = self->stream->removal.keep.series.inputs;
+    struct known_group *all = groups_known(self);
+    for (const struct known_group *group = all; inputs != NULL && group->id != 0; group++) {
+        struct range lowest;
+        if (ranges_find(inputs, group->id, &lowest)) {
+            VIEW_WRITE(
+                state, source_state,
+                WITH_MESSAGE(groups, source_group, .name = group->name, .floor = lowest.value - 1));
+        }
+    }
+    mem_free(all);
+}
+
+static void answer_backup(struct groups *self, enum series_question question, uint64_t from,
+                          struct buf *state)
+{
+    struct stream *stream = self->stream;
+    const struct keep_series *series = &stream->removal.keep.series;
+    if (question == SERIES_LIST) {
+        keep_list_series(stream, from, SOURCE_PART_BYTES, state);
+        append_series_floors(self, state);
+        append_needs(stream, state);
+        return;
+    }
+    VIEW_WRITE(state, source_state, .keep_from = series->file_end);
+    append_ends(stream, series->fed != NULL ? series->fed : stream->outbox.fed, state);
+    if (question != SERIES_STATE &&
+        !keep_join_series(stream, question, self->acks_proposed, moves_messages(self))) {
+        VIEW_WRITE(state, source_state, .round = 1);
+    }
+}
+
 /* These two append the fields of a ReadStateOk. They return 0 or an error. */
 static int answer_state(struct groups *groups, const struct read_state_view *ask, struct buf *out)
 {
@@ -236,12 +275,12 @@ static int answer_state(struct groups *groups, const struct read_state_view *ask
         groups->queue->is_mirrored = true;
     }
     struct copier_view copier = copier_view(ask->copier);
-    if (copier.end < SERIES_LIST) {
+    if (copier.end != SERIES_QUESTION) {
         keep_note_copier(stream, &copier);
-    } else if (ask->head_only && moves_messages(groups)) {
-        keep_answer_backup(stream, &copier, ask->runs_from, SOURCE_PART_BYTES, &state);
     }
-    if (ask->head_only && stream->spec.is_timers) {
+    if (ask->head_only && copier.end == SERIES_QUESTION) {
+        answer_backup(groups, (enum series_question) copier.id, ask->runs_from, &state);
+    } else if (ask->head_only && stream->spec.is_timers) {
         append_runs(stream, ask, &state);
     } else if (ask->head_only && !ask->has_known) { /* only copiers send `known` */
         append_owed(stream, &state);

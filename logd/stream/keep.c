@@ -2,9 +2,9 @@
  * consumer, nor let a client be refused for long because of kept records. */
 #include "logd/stream/keep.h"
 
+#include "common/base/ranges.h"
 #include "common/gateways/amqp_names.h"
 #include "common/wire/fields.h"
-#include "common/wire/series.h"
 #include "logd/stream/body.h"
 
 enum {
@@ -31,7 +31,21 @@ static bool may_keep(const struct stream *stream)
     return stream->spec.retention != 0 && !stream->spec.table && stream->spec.per_key == 0 &&
            !stream->is_copy &&
            (needs_marks(stream) || stream->outbox.copier_count != 0 ||
-            stream->removal.keep.series_until_ms != 0);
+            stream->removal.keep.series.until_ms != 0);
+}
+
+static void note_moved(struct stream *stream, uint64_t first, uint64_t last)
+{
+    struct keep *self = &stream->removal.keep;
+    first = max_u64(first, stream->first_offset);
+    last = min_u64(last, stream->next_offset - 1);
+    if (first > last || !may_keep(stream)) {
+        return;
+    }
+    offset_set_add(&self->moved, first, last);
+    if (self->series.until_ms != 0) {
+        offset_set_add(&self->series.moved, first, last);
+    }
 }
 
 /* A new leader does not know which messages the leader before it has moved. */
@@ -43,30 +57,25 @@ static void begin(struct stream *stream)
         return;
     }
     self->has_begun = true;
-    for (unsigned i = 0; i < outbox->copier_count; i++) {
-        if (outbox->copiers[i].end == SERIES_JOIN) {
-            self->series_id = outbox->copiers[i].id;
-            self->series_until_ms = now_of(stream) + SERIES_MS;
-        }
+    if (outbox_find_copier(outbox, SERIES_JOIN) != NULL) {
+        self->series = (struct keep_series){now_of(stream) + SERIES_MS, .fed = ranges_new()};
     }
     bool has_moved = outbox->fed != NULL || span_is(stream_name(stream), AMQP_RELAY_STREAM);
     if (!list_is_empty(&outbox->targets) || (outbox->copier_count != 0 && has_moved)) {
-        keep_note_inputs(stream, stream->first_offset, stream->next_offset - 1);
+        note_moved(stream, stream->first_offset, stream->next_offset - 1);
     }
 }
 
 /* --- moves --- */
 
-void keep_note_inputs(struct stream *stream, uint64_t first, uint64_t last)
+void keep_note_inputs(struct stream *stream, uint64_t group_id, uint64_t first, uint64_t last)
 {
-    first = max_u64(first, stream->first_offset);
-    last = min_u64(last, stream->next_offset - 1);
-    if (first > last || !may_keep(stream)) {
-        return;
-    }
-    offset_set_add(&stream->removal.keep.moved, first, last);
-    if (stream->removal.keep.series_until_ms != 0) {
-        offset_set_add(&stream->removal.keep.in_series, first, last);
+    struct keep_series *series = &stream->removal.keep.series;
+    struct range lowest;
+    note_moved(stream, first, last);
+    if (series->inputs != NULL &&
+        (!ranges_find(series->inputs, group_id, &lowest) || first < lowest.value)) {
+        ranges_set(series->inputs, group_id, group_id, first);
     }
 }
 
@@ -177,6 +186,22 @@ static void forget_still_copiers(struct stream *stream)
     }
 }
 
+static void series_release(struct keep_series *self)
+{
+    offset_set_release(&self->moved);
+    ranges_destroy(&self->inputs);
+    ranges_destroy(&self->fed);
+    *self = (struct keep_series){0};
+}
+
+static void end_series(struct stream *stream)
+{
+    if (outbox_find_copier(&stream->outbox, SERIES_JOIN) != NULL) {
+        log_copier(stream, SERIES_JOIN, 0);
+    }
+    series_release(&stream->removal.keep.series);
+}
+
 static uint64_t find_needed_from(struct stream *stream)
 {
     struct keep *self = &stream->removal.keep;
@@ -184,12 +209,13 @@ static uint64_t find_needed_from(struct stream *stream)
     uint64_t for_mirrors = outbox_copied_below(&stream->outbox);
     bool is_full = is_disk_full(stream);
     struct range run;
-    offset_set_drop_below(&self->in_series, stream->first_offset);
-    if (offset_set_find_from(&self->in_series, 0, &run)) {
+    offset_set_drop_below(&self->series.moved, stream->first_offset);
+    if (offset_set_find_from(&self->series.moved, 0, &run)) {
         for_mirrors = min_u64(for_mirrors, run.first);
     }
     if (lasts_ms(stream, &self->full_ms, is_full) >= GIVE_WAY_MS) {
         for_mirrors = UINT64_MAX;
+        end_series(stream); /* so a later file says which moves it cannot repeat */
     }
     bool is_stuck = is_full && for_store == self->needed_from;
     self->needed_from = for_store;
@@ -198,22 +224,14 @@ static uint64_t find_needed_from(struct stream *stream)
                : min_u64(for_store, for_mirrors);
 }
 
-static void end_series(struct stream *stream)
-{
-    struct keep *self = &stream->removal.keep;
-    log_copier(stream, self->series_id, 0);
-    offset_set_release(&self->in_series);
-    self->series_until_ms = 0;
-}
-
 void keep_turn(struct stream *stream, struct offset_set *due)
 {
     struct keep *self = &stream->removal.keep;
     begin(stream);
-    if (self->series_until_ms != 0 && now_of(stream) >= self->series_until_ms) {
+    if (self->series.until_ms != 0 && now_of(stream) >= self->series.until_ms) {
         end_series(stream);
-    } else if (self->series_until_ms != 0) {
-        logd_flush_at(stream->logd, stream, self->series_until_ms);
+    } else if (self->series.until_ms != 0) {
+        logd_flush_at(stream->logd, stream, self->series.until_ms);
     }
     if (self->kept.total == 0) {
         return;
@@ -254,38 +272,59 @@ void keep_note_copier(struct stream *stream, const struct copier_view *copier)
     }
 }
 
-/* Returns whether a new series has begun. */
-static bool join_series(struct stream *stream, uint64_t id)
+static bool have_arrived(const struct stream *stream, uint64_t index)
 {
-    struct keep *self = &stream->removal.keep;
-    begin(stream);
-    if (!may_log_copier(stream) || (self->series_until_ms != 0 && self->series_id != id)) {
-        return false;
+    LIST_EACH (const struct outbox_target, target, &stream->outbox.targets, node) {
+        const struct outbox_output *oldest = outbox_after(target, 0);
+        if (oldest != NULL && oldest->index <= index) {
+            return false;
+        }
     }
-    offset_set_release(&self->in_series);
-    self->series_id = id;
-    self->series_until_ms = now_of(stream) + SERIES_MS;
-    log_copier(stream, id, SERIES_JOIN);
-    logd_mark_dirty(stream->logd, stream);
-    return true;
+    return stream->applied_index >= index;
 }
 
-void keep_answer_backup(struct stream *stream, const struct copier_view *copier, uint64_t from,
-                        size_t bytes_max, struct buf *state)
+bool keep_join_series(struct stream *stream, enum series_question question, uint64_t index,
+                      bool is_logged)
+{
+    struct keep_series *self = &stream->removal.keep.series;
+    bool has_file = self->file_end != 0 && self->file_end != SERIES_NO_FILE;
+    begin(stream);
+    if (!logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN)) {
+        return true;
+    }
+    if (self->until_ms == 0 || question == SERIES_JOIN_ANEW ||
+        (question == SERIES_JOIN_WITH_FILE && has_file)) {
+        series_release(self);
+        *self = (struct keep_series){now_of(stream) + SERIES_MS, index, SERIES_NO_FILE,
+                                     .inputs = ranges_new()};
+        if (is_logged && may_log_copier(stream)) {
+            log_copier(stream, SERIES_JOIN, SERIES_QUESTION);
+        }
+        logd_mark_dirty(stream->logd, stream);
+    }
+    if (question == SERIES_JOIN_WITH_FILE) {
+        self->file_end = stream_stable_offset(stream);
+    }
+    if (self->fed == NULL && have_arrived(stream, self->index)) {
+        self->fed = ranges_new();
+        RANGE_EACH (run, stream->outbox.fed) {
+            ranges_set(self->fed, run.first, run.last, run.value);
+        }
+    }
+    return self->fed != NULL;
+}
+
+void keep_list_series(struct stream *stream, uint64_t from, size_t bytes_max, struct buf *state)
 {
     const struct keep *self = &stream->removal.keep;
-    if (copier->end == SERIES_JOIN) {
-        VIEW_WRITE(state, source_state, .keep_from = join_series(stream, copier->id));
-        return;
-    }
     /* A finished message may not be hidden yet. */
     LOCAL_OFFSET_SET(finished);
     LOCAL_BUF(offsets);
     uint64_t settled = 0;
     (void) stream->logd->listeners->groups_settled_upto(stream->groups, &settled); /* its count */
-    offset_set_add_from(&finished, &self->in_series, from, settled + 1);
+    offset_set_add_from(&finished, &self->series.moved, from, settled + 1);
     for (struct range run = {.last = max_u64(from, 1) - 1};
-         offset_set_find_from(&self->in_series, run.last + 1, &run);) {
+         offset_set_find_from(&self->series.moved, run.last + 1, &run);) {
         offset_set_add_from(&finished, &self->kept, run.first, run.last + 1);
     }
     offset_set_write(&finished, stream->first_offset, UINT64_MAX, bytes_max, &offsets);
@@ -323,7 +362,7 @@ void keep_release(struct keep *self)
 {
     offset_set_release(&self->moved);
     offset_set_release(&self->kept);
-    offset_set_release(&self->in_series);
+    series_release(&self->series);
     buf_release(&self->marks);
     *self = (struct keep){0};
 }

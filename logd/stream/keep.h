@@ -18,17 +18,26 @@
 
 #include "common/wire/client.view.h"
 #include "common/wire/offset_set.h"
+#include "common/wire/series.h"
 #include "logd/records/outbox.h"
 
 struct stream;
 
+/* Zeroed: there is none. */
+struct keep_series {
+    uint64_t until_ms;
+    uint64_t index;          /* later entries have only moves of the series */
+    uint64_t file_end;       /* as `keep_from` in common/wire/series.h */
+    struct offset_set moved; /* the part of keep.moved that files need */
+    struct ranges *inputs;   /* by group ID: the lowest one that it has moved; NULL: none */
+    struct ranges *fed;      /* outbox.fed after the moves up to `index`; NULL: not yet */
+};
+
 struct keep {
-    struct offset_set moved;     /* these are kept when they are finished */
-    struct offset_set kept;      /* hidden, and not due yet */
-    struct buf marks;            /* an EntryAcks with those that are not proposed yet */
-    struct offset_set in_series; /* those of `moved` that files need */
-    uint64_t series_id;
-    uint64_t series_until_ms; /* 0: there is none */
+    struct offset_set moved; /* these are kept when they are finished */
+    struct offset_set kept;  /* hidden, and not due yet */
+    struct buf marks;        /* an EntryAcks with those that are not proposed yet */
+    struct keep_series series;
     bool has_begun;
     bool is_shown; /* a copier is reading: kept records do not count as hidden */
     uint64_t look_at_ms;
@@ -43,8 +52,8 @@ struct keep {
 
 /* --- call these before the entry that finishes the messages is proposed --- */
 
-/* The messages from `first` to `last` are being moved. */
-void keep_note_inputs(struct stream *stream, uint64_t first, uint64_t last);
+/* This group is moving the messages from `first` to `last`. */
+void keep_note_inputs(struct stream *stream, uint64_t group_id, uint64_t first, uint64_t last);
 /* Say where messages of this group have arrived. A transaction's outputs need no such call. */
 void keep_note_arrival(struct stream *stream, uint64_t group_id, const struct moved_view *moved);
 /* Propose those notes. Returns 0 or an error of stream_propose_control. */
@@ -66,9 +75,12 @@ bool keep_delays_end(struct stream *stream);
 
 /* A copier has said where its copy ends. */
 void keep_note_copier(struct stream *stream, const struct copier_view *copier);
-/* A backup has asked. Append to the SourceState of the answer. */
-void keep_answer_backup(struct stream *stream, const struct copier_view *copier, uint64_t from,
-                        size_t bytes_max, struct buf *state);
+/* A backup has asked to join its series. `index` is the newest entry that may move messages. With
+ * `is_logged`, a new leader continues the series. Returns false until those moves have arrived. */
+bool keep_join_series(struct stream *stream, enum series_question question, uint64_t index,
+                      bool is_logged);
+/* Append SourceState.removed, as SERIES_LIST asks. */
+void keep_list_series(struct stream *stream, uint64_t from, size_t bytes_max, struct buf *state);
 /* Should the targets upload their changes now? */
 bool keep_is_urgent(const struct stream *stream);
 /* The number of kept records and runs. */

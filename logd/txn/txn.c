@@ -303,7 +303,8 @@ static void proposed(struct attempt *self, uint64_t index)
         group_txn_take(hosted->group, &claim->member->share, claim->first, claim->last);
         *groups->count->acked += claim->last - claim->first + 1;
         if (self->txn.output_count != 0) {
-            keep_note_inputs(groups->stream, claim->first, claim->last);
+            keep_note_inputs(groups->stream, group_replicated(hosted->group)->id, claim->first,
+                             claim->last);
         }
     }
     group_txn_proposed(hosted->group);

@@ -5,7 +5,7 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import permutations
+from itertools import permutations, product
 from typing import Any
 
 from amqp_saved import OPTIONS, RELAY, channel_at, send, take
@@ -261,6 +261,118 @@ def test_a_last_file_of_the_relay_has_what_came_due_after_the_first_file(node: N
                 wait_for(lambda: records(old, "work") == 1 and records(old, RELAY) == 0)
             file = old.ask(f"stream backup {RELAY} {node.dir}/due-relay{series}.tar")
             assert file["records"] == expected
+
+
+def add_jobs(site: Site, retention: str) -> None:
+    """Of the three jobs, the first has moved to `results` already."""
+    site.do(f"stream ensure jobs --retention {retention}")
+    site.do("stream ensure results")
+    site.do("group ensure jobs workers --dlq results")
+    site.do("pub jobs", "one\ntwo\nthree\n")
+    commit(site)
+
+
+def commit(site: Site) -> None:
+    site.do("pipe jobs -g workers --to results --exec cat -n 1")
+
+
+def reject(site: Site) -> None:
+    site.do("consume jobs -g workers -n 1 --reject")
+    wait_for(lambda: site.ask("group info jobs workers")["dead"] == 1)
+
+
+def back_up(site: Site, *streams: str) -> None:
+    for name in streams:
+        file = site.node.dir / f"{site.namespace}-{name}.tar"
+        file.unlink(missing_ok=True)
+        site.do(f"stream backup {name} {file}")
+
+
+def from_files(old: Site, *streams: str) -> Site:
+    new = Site(old.node, f"{old.namespace}-{streams[0]}")
+    for name in streams:
+        new.do(f"stream restore {old.node.dir}/{old.namespace}-{name}.tar")
+    return new
+
+
+def jobs_left(site: Site) -> list[str]:
+    lag = site.ask("group info jobs workers")["lag"]
+    return sorted(site.do(f"consume jobs -g workers -n {lag}").split())
+
+
+def test_the_file_of_a_source_repeats_what_the_file_of_its_target_lacks(node: Node) -> None:
+    for retention, finish in product(("limits", "acked"), (commit, reject)):
+        old = Site(node, f"{retention}-{finish.__name__}")
+        add_jobs(old, retention)
+        back_up(old, "results")
+        finish(old)
+        back_up(old, "jobs")
+        for new in from_files(old, "results", "jobs"), from_files(old, "jobs"):
+            assert new.ask("group info jobs workers")["dead"] == 0
+            assert jobs_left(new) == ["three", "two"], new.namespace
+
+
+def test_the_file_of_a_work_queue_has_the_moved_jobs_that_readers_no_longer_see(node: Node) -> None:
+    old = Site(node, "hidden")
+    add_jobs(old, "acked")
+    back_up(old, "results")
+    commit(old)
+    wait_for(lambda: records(old, "jobs") == 1)
+    back_up(old, "jobs")
+    assert jobs_left(from_files(old, "results", "jobs")) == ["three", "two"]
+    back_up(old, "results")
+    newer = Site(node, "hidden-newer")
+    for name in "results", "jobs":
+        newer.do(f"stream restore {node.dir}/hidden-{name}.tar")
+    assert jobs_left(newer) == ["three"]
+
+
+def test_files_have_a_dead_letter_that_an_exchange_gives_to_a_native_stream(node: Node) -> None:
+    old = Site(node, "bound")
+    declare(old)
+    old.do("stream ensure audit")
+    with channel_at(old) as channel:
+        channel.queue_bind("audit", "to.wait")
+        send(channel, "", "work", b"seen")
+        back_up(old, "audit")
+        move(old, channel, "work", "wait")
+    back_up(old, RELAY, "wait", "work")
+    new = from_files(old, RELAY, "audit", "wait", "work")
+    new.do(f"group resume {RELAY} relay")
+    wait_for(lambda: new.do("read audit").split() == ["seen"])
+
+
+def test_files_repeat_no_move_that_their_target_has(node: Node) -> None:
+    for retention in "limits", "acked":
+        for number, order in enumerate(permutations(["jobs", "results"])):
+            old = Site(node, f"exact-{retention}{number}")
+            old.do("stream ensure other")
+            add_jobs(old, retention)
+            back_up(old, "other")
+            reject(old)
+            back_up(old, *order)
+            for new in from_files(old, "results", "jobs"), from_files(old, "jobs"):
+                assert new.ask("group info jobs workers")["dead"] == 1
+                assert jobs_left(new) == ["three"]
+
+
+def test_a_second_round_of_files_may_have_another_order(node: Node) -> None:
+    old = Site(node, "rounds")
+    add_jobs(old, "acked")
+    back_up(old, "jobs", "results", "results")
+    commit(old)
+    back_up(old, "jobs")
+    assert jobs_left(from_files(old, "results", "jobs")) == ["three", "two"]
+
+
+def test_a_restore_fails_if_the_file_of_a_target_is_too_old(node: Node) -> None:
+    old = Site(node, "apart")
+    add_jobs(old, "acked")
+    back_up(old, "results", "jobs")
+    commit(old)
+    back_up(old, "jobs")
+    said = from_files(old, "results").error(f"stream restore {node.dir}/apart-jobs.tar")
+    assert "moved them to the offsets 2 to 2 of 'results'" in " ".join(said.split()), said
 
 
 if __name__ == "__main__":
