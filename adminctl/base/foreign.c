@@ -61,16 +61,18 @@ static void translate_amqp(struct ctl *ctl, enum thing thing, const char **name)
     Railgun__List request = {MESSAGE(list),
                              WITH(kind, thing == THING_EXCHANGE ? RAILGUN__KIND__KIND_EXCHANGE
                                                                 : RAILGUN__KIND__KIND_STREAM),
-                             .prefix = borrowed(buf_text(&stored)),
-                             WITH(deleted, thing == THING_DELETED_STREAM)};
-    bool is_listed = ctl_try_connect(ctl) && ASK_QUIETLY(ctl, &request, &page, NULL) == 0;
+                             .prefix = borrowed(buf_text(&stored))};
+    /* A deleted queue may have ended early. Its name is then not found, rather than not valid. */
+    bool is_meant = thing == THING_DELETED_STREAM;
+    bool is_listed =
+        !is_meant && ctl_try_connect(ctl) && ASK_QUIETLY(ctl, &request, &page, NULL) == 0;
     for (size_t i = 0; is_listed && i < page->n_items; i++) {
-        if (strcmp(or_empty(page->items[i]->name), request.prefix) == 0) {
-            amqp_names[amqp_name_count].typed = *name;
-            *name = str_format(amqp_names[amqp_name_count++].stored, NAME_SIZE_MAX + 1, "%s",
-                               request.prefix);
-            return;
-        }
+        is_meant |= strcmp(or_empty(page->items[i]->name), request.prefix) == 0;
+    }
+    if (is_meant) {
+        amqp_names[amqp_name_count].typed = *name;
+        *name = str_format(amqp_names[amqp_name_count++].stored, NAME_SIZE_MAX + 1, "%s",
+                           request.prefix);
     }
 }
 

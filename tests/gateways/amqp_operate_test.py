@@ -151,6 +151,13 @@ def test_a_queue_that_is_undeleted_beside_its_successor_gets_no_new_messages(nod
         assert node.adminctl("-N", "undeleting", "read", "jobs") == "new\nnewer\n"
 
 
+def test_a_queue_that_has_ended_is_not_found_by_undelete(node: Node) -> None:
+    with channel_of(node, "ended") as channel:
+        channel.queue_declare("bob's jobs", durable=True)
+        channel.queue_delete("bob's jobs")  # an empty queue has no grace period
+    assert "NOT_FOUND" in refusal(*node.command("-N", "ended", "stream", "undelete", "bob's jobs"))
+
+
 if __name__ == "__main__" and enter_network():
     run("ip", "link", "set", "lo", "up")
     main(globals(), "--amqp")
