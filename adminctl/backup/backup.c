@@ -430,7 +430,8 @@ static int write_timers(struct writing *self)
     return result == 0 ? begin_files(self, span_of(name), prefix) : result;
 }
 
-/* The runs that the stream does not take now, and the messages that it has moved, become the last records of its backup. */
+/* The runs that the stream does not take now, and the messages that it has moved, become the last
+ * records of its backup. */
 static int write_waiting_runs(struct writing *self)
 {
     struct rg_record record = {.ts_us = max_u64(self->run_ts_us, self->archive.now_s * 1000000)};

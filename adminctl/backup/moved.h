@@ -1,7 +1,7 @@
 /* moved: lets the file of a stream repeat the moves that the earlier files of their targets lack
  * (common/wire/series.h). The file has the finished messages of a work queue once more, as its last
  * records, and the positions of the groups before the moves. The restore decides whether to use
- * them. All functions accept any stream. They return 0, or an exit code after printing the error. */
+ * them. All functions take any stream. They return 0, or an exit code after printing the error. */
 #ifndef ADMINCTL_BACKUP_MOVED_H
 #define ADMINCTL_BACKUP_MOVED_H
 

@@ -1,5 +1,5 @@
 /* series: the files of a namespace's streams are made one after the other, while messages move
- * between the streams. So the first backup begins a *series*: for a while, all streams remember what
+ * between the streams. So the first backup begins a *series*: for a while, the streams note what
  * they move (logd/stream/keep.h), and a later file can repeat those messages. The second backup of
  * any stream begins a new series.
  *

@@ -55,7 +55,8 @@ def restored(lost: Site, code: int = 0) -> Iterator[tuple[Site, str]]:
 def declare(site: Site) -> None:
     """The queues `work` and `wait` feed each other. No exchange is durable."""
     with channel_at(site) as channel:
-        channel.exchange_declare("later", "x-delayed-message", arguments={"x-delayed-type": "direct"})
+        delayed = {"x-delayed-type": "direct"}
+        channel.exchange_declare("later", "x-delayed-message", arguments=delayed)
         channel.exchange_declare("front", "direct", arguments={"alternate-exchange": "to.work"})
         for name, other in ("work", "wait"), ("wait", "work"):
             channel.exchange_declare(f"to.{name}", "fanout")
