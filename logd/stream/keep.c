@@ -147,10 +147,12 @@ uint64_t keep_from_trim(struct stream *stream, uint64_t last)
 
 /* --- releasing --- */
 
+/* A quota may also count the disk space of kept records. */
 static bool is_disk_full(const struct stream *stream)
 {
     const struct logd *logd = stream->logd;
-    return journal_is_full(logd->journal) || replica_set_knows_full_nodes(logd->replicas);
+    return journal_is_full(logd->journal) || replica_set_knows_full_nodes(logd->replicas) ||
+           size_disk_fills_quota(stream);
 }
 
 /* Returns for how long the condition has held. */
@@ -232,6 +234,9 @@ void keep_turn(struct stream *stream, struct offset_set *due)
         end_series(stream);
     } else if (self->series.until_ms != 0) {
         logd_flush_at(stream->logd, stream, self->series.until_ms);
+    }
+    if (self->ending_ms != 0 && stream->logd->listeners->queue_end_error(stream->groups) == 0) {
+        self->ending_ms = 0; /* the queue was undeleted */
     }
     if (self->kept.total == 0) {
         return;
