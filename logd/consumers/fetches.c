@@ -135,7 +135,9 @@ bool fetches_take(struct stream *stream, const struct fetch_answer *answer)
         has_risen |= group_follow_fetch(
             hosted, begun != NULL ? bit_of(stream->fetches, begun) : touched, begun);
     }
-    if (!has_risen || answer->batch->bytes.size == 0 || groups->sync_count >= GROUPS_SYNCS_MAX) {
+    /* If frontd has read the page ahead, the answer has a count, but no batch. */
+    if (!has_risen || read_ok_view(answer->meta).count == 0 ||
+        groups->sync_count >= GROUPS_SYNCS_MAX) {
         return false;
     }
     groups_sync_page(groups, answer->ticket, answer->meta, answer->batch);

@@ -12,7 +12,7 @@
 
 static void sync_answer(struct groups *self, struct sync_ack *sync, int error)
 {
-    if (sync->page.bytes.size != 0) {
+    if (sync->type == RAILGUN__BUS_TYPE__BUS_LOG_READ) {
         answer_ok(stream_logd(self->stream), sync->ticket, sync->type, buf_span(&sync->reply),
                   &sync->page);
         slice_release(&sync->page);

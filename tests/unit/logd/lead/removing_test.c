@@ -426,6 +426,25 @@ TEST(a_fetch_waits_for_the_log_only_if_it_gets_further)
     talk_expect(ticket, 0);
 }
 
+TEST(a_fetch_of_a_page_that_was_read_ahead_waits_for_the_log_too)
+{
+    LOCAL_BUF(meta);
+    STREAM(ACKED);
+    put("a a a a a a");
+    commit(1, fetch(1, 1, 2) - 2);
+    VIEW_WRITE(&meta, read, .start_view = AT(3), .held_end = 5, .held_count = 2,
+               .takes_skips = true, .fetcher = CLIENT(1));
+    uint64_t ticket =
+        rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_READ, RIG_STREAM, buf_span(&meta), NULL);
+    ck_assert(talk_is_open(ticket));
+    rig_settle();
+    talk_expect(ticket, 0);
+    ck_assert_uint_eq(talk_number(ticket, READ_OK__COUNT), 2);
+    elect(1);
+    commit(1, fetch(2, 5, 2) - 1);
+    RETAINS("");
+}
+
 enum { KAFKA_STEPS = 400 };
 
 struct kafka_model {
