@@ -125,11 +125,19 @@ bool amqp_fresh_has(struct amqp_fresh *self, uint64_t mark, struct amqp_fresh_wa
 
 /* --- holds --- */
 
-static bool is_on_hold(const struct catalog *catalog, const struct session *session)
+/* Each publish to an exchange passes here, so the relay is looked up once for each revision. */
+static bool is_on_hold(const struct catalog *catalog, struct amqp_fresh_waiter *waiter)
 {
-    const struct catalog_stream *relay = session_stream(session, span_of(AMQP_RELAY_STREAM));
-    return cluster_hold_stops_routing(catalog_mode(catalog)) ||
-           (relay != NULL && stream_spec_view(relay->spec).awaits.size != 0);
+    uint64_t revision = catalog_revision(catalog);
+    if (revision == 0 || revision != waiter->free_revision) {
+        const struct catalog_stream *relay =
+            session_stream(waiter->client->session, span_of(AMQP_RELAY_STREAM));
+        if (relay != NULL && stream_spec_view(relay->spec).awaits.size != 0) {
+            return true;
+        }
+        waiter->free_revision = revision;
+    }
+    return cluster_hold_stops_routing(catalog_mode(catalog));
 }
 
 static void wake_held(struct wheel_timer *timer, void *ud)
@@ -146,7 +154,7 @@ bool amqp_fresh_may_route(struct amqp_fresh *self, uint64_t mark, struct amqp_fr
     if (!amqp_fresh_has(self, mark, waiter)) {
         return false;
     }
-    if (!is_on_hold(self->frontd->catalog, waiter->client->session)) {
+    if (!is_on_hold(self->frontd->catalog, waiter)) {
         return true;
     }
     list_move_back(&self->held, &waiter->link);

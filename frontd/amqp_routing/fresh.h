@@ -15,6 +15,7 @@ uint64_t amqp_fresh_mark(const struct amqp_fresh *self);
 struct amqp_fresh_waiter {
     struct list link;
     struct gateway_client *client;
+    uint64_t free_revision; /* a catalogue in which its vhost's relay is not on hold; 0: none */
 };
 /* Has the catalogue all that was changed before the mark? If not, the question is repeated until it
  * has an answer, and then the waiter's client is woken. It should call again. */
