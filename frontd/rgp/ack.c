@@ -126,6 +126,9 @@ int handle_ack(struct session *self, const struct frame_view *view, struct paylo
     if (ack_view_check(view->body, &ack) != 0) {
         return ERR_PROTOCOL;
     }
+    if (ack.moved.count != 0 && !self->has_marked_corrs) { /* logd would store each of them */
+        return session_refuse(self, view, ERR_DENIED, "moved: only the relay of AMQP may say so");
+    }
     to_logd_flush(self); /* the client's earlier publishes may be the results of these messages */
     if (view->corr != 0) {
         return consumer_pass(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK,
