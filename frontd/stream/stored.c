@@ -228,10 +228,13 @@ static void look_at(struct stored *self, const struct catalog_stream *stream, st
         size->total->holds_schedules = stored_is_full(self, stream->namespace_);
         size->total->has_timers = true;
     }
+    /* Schedules then wait, and a work queue gives up what it keeps for its copies. */
+    bool at_quota =
+        stored_is_full(self, stream->namespace_) && (has_timers || moves_has_jobs(stream));
     VIEW_WRITE(question, log_counts,
                WITH_MESSAGE(items, log_count, WITH(log_group, stream->log_group),
-                            .any_replica = true, .has_at_quota = has_timers,
-                            .at_quota = has_timers && size->total->holds_schedules));
+                            .any_replica = true, .has_at_quota = has_timers || at_quota,
+                            .at_quota = at_quota));
 }
 
 /* --- deleted streams give way --- */

@@ -206,6 +206,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
     }
     if (question->has_at_quota) {
         timers_note_quota(stream, question->at_quota);
+        size_note_quota(stream, question->at_quota);
     }
     pb_append_varint(item, LIST_ITEM__NEXT_OFFSET, stream->next_offset);
     if (group_id != 0) {

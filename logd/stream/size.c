@@ -16,6 +16,7 @@ enum {
     OLD_BYTES_MAX = 1 << 30, /* more chunks without sums are not read only to count them */
     FETCH_PARTS = 32,        /* see size_count */
     QUOTA_DISK_PER_BYTE = 4,
+    AT_QUOTA_MS = 30000, /* longer than frontd waits between two questions */
 };
 
 static struct sums *sums_of(struct stream *stream)
@@ -330,15 +331,31 @@ uint64_t size_shown(struct stream *stream)
 
 /* The journal has its own bound, and all of it may just have become chunks. Other chunks are
  * compressed, and at most about half waste. So this concerns only records with hardly anything but
- * an ID, false sizes in a backup, and removed records that wait for an absent object store. */
-uint64_t size_for_quota(struct stream *stream)
+ * an ID, false sizes in a backup, removed records that wait for an absent object store, and moved
+ * messages that are kept for copies (keep.h). */
+static uint64_t disk_for_quota(const struct stream *stream)
 {
     uint64_t disk = chunks_local_bytes(stream->logd->chunks, &stream->id);
-    disk -= min_u64(disk, stream->logd->options.seal_above);
+    return (disk - min_u64(disk, stream->logd->options.seal_above)) / QUOTA_DISK_PER_BYTE;
+}
+
+uint64_t size_for_quota(struct stream *stream)
+{
     const struct key_index *index = table_peek(stream);
     if (index == NULL) {
         count_if_open(stream);
     }
     return max_u64(index != NULL ? index->live.bytes : sums_of(stream)->size[SUM_EXACT],
-                   disk / QUOTA_DISK_PER_BYTE);
+                   disk_for_quota(stream));
+}
+
+void size_note_quota(struct stream *stream, bool is_reached)
+{
+    stream->size.at_quota_until_ms = is_reached ? loop_now_ms(stream->logd->loop) + AT_QUOTA_MS : 0;
+}
+
+bool size_disk_fills_quota(const struct stream *stream)
+{
+    return loop_now_ms(stream->logd->loop) < stream->size.at_quota_until_ms &&
+           disk_for_quota(stream) > stream->size.sums.size[SUM_EXACT];
 }

@@ -17,6 +17,7 @@ struct stream;
 
 struct stream_size {
     struct sums sums;
+    uint64_t at_quota_until_ms; /* frontd has lately said that the namespace is full */
     bool is_wanted; /* counting goes on in the next turn, and ends with a check by retention */
 };
 
@@ -37,6 +38,10 @@ uint64_t size_shown(struct stream *stream);
 /* Only what is counted, because an estimate must refuse nothing. But more if the stream takes far
  * more of the disk than its size explains. */
 uint64_t size_for_quota(struct stream *stream);
+/* frontd has said whether the stream's namespace has reached its quota of bytes. */
+void size_note_quota(struct stream *stream, bool is_reached);
+/* Has it, and does the stream count there with its disk space rather than with its size? */
+bool size_disk_fills_quota(const struct stream *stream);
 
 /* The batch was applied. Its records have this size. */
 void size_add(struct stream *stream, const struct stored *batch, uint64_t size);
