@@ -261,6 +261,8 @@ static int compare_stream(struct left_behind *self, struct pairing *pairing)
     if (result == 0) {
         note_verdict(pairing, &facts);
         enum history_verdict history = histories_compare(&facts);
+        self->lacks_records |= history == HISTORY_BEHIND ||
+                               (history == HISTORY_DIVERGED && facts.last_common == HISTORY_OTHER);
         self->has_own_records |= history == HISTORY_AHEAD || history == HISTORY_DIVERGED;
         pairing->has_later_groups =
             history != HISTORY_DIVERGED && !self->takes_nothing && !self->is_last_owner &&
@@ -424,20 +426,36 @@ int left_behind_find(struct left_behind *self)
 static bool has_later_revision(const struct left_behind *self, const struct lost_copy *copy)
 {
     enum { IDLE_ENTRIES_MAX = 32 };
-    bool is_idle = self->census.is_on_hold && !self->has_own_records;
+    bool is_idle = self->census.is_on_hold && !self->has_own_records && !self->is_last_owner;
     return copy->revision + (is_idle ? IDLE_ENTRIES_MAX : 0) > self->census.revision;
+}
+
+/* The start of several nodes can add any number of revisions. But newer records also prove that the
+ * original has run on. If it had this cluster's mark, it has ended before this copy was started. */
+static bool has_outlived_copy(const struct left_behind *self)
+{
+    return self->lacks_records && (self->is_last_owner || !self->has_own_records);
+}
+
+static bool may_take_catalogue(const struct left_behind *self)
+{
+    const struct lost_copy *copy = self->live.copies[0];
+    return copy->error == 0 && copy->list != NULL && !self->uploads && !self->has_given_up &&
+           !self->takes_nothing && !(self->wish.is_own && self->has_repair);
 }
 
 bool left_behind_has_catalogue(const struct left_behind *self)
 {
     const struct lost_copy *copy = self->live.copies[0];
-    if (copy->error != 0 || copy->list == NULL || self->is_last_owner || self->has_given_up ||
-        self->takes_nothing) {
-        return false;
-    }
-    return self->wish.is_own ? !self->has_repair && has_later_revision(self, copy)
-                             : self->is_restored_from_former && self->restored->users &&
-                                   copy->list->saved_us > self->restored_us;
+    return may_take_catalogue(self) &&
+           (self->wish.is_own ? has_outlived_copy(self) || has_later_revision(self, copy)
+                              : self->is_restored_from_former && self->restored->users &&
+                                    copy->list->saved_us > self->restored_us);
+}
+
+bool left_behind_has_removals(const struct left_behind *self)
+{
+    return left_behind_has_catalogue(self) || (may_take_catalogue(self) && self->is_last_owner);
 }
 
 void left_behind_put_losses(const struct left_behind *self, struct buf *out)

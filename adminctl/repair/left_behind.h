@@ -46,6 +46,7 @@ struct left_behind {
     bool has_given_up;        /* a repair has given up what the store had more */
     bool has_repair;          /* a repair takes the store's catalogue, or has done so */
     bool has_own_records;     /* some stream has records that the store lacks */
+    bool lacks_records;       /* the store has records that some stream lacks */
     uint64_t restored_us;     /* when the first stream was restored here; 0: never */
 };
 
@@ -67,6 +68,9 @@ static inline bool pairing_is_live(const struct pairing *self)
 
 /* Has the store's catalogue changes that this cluster should take? */
 bool left_behind_has_catalogue(const struct left_behind *self);
+/* Was a user or token removed if the store's catalogue lacks it, and was saved after it was made?
+ * That also holds for a catalogue of unknown age that was saved with this cluster's mark. */
+bool left_behind_has_removals(const struct left_behind *self);
 
 /* Append a line for each thing that cannot be taken. */
 void left_behind_put_losses(const struct left_behind *self, struct buf *out);

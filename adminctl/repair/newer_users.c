@@ -16,6 +16,7 @@ struct comparison {
     Railgun__AccessOk *own;
     uint64_t parted_us; /* the two clusters have parted then; 0: not known */
     uint64_t saved_us;
+    bool is_newer; /* else only what was removed is taken */
 };
 
 static void comparison_release(struct comparison *self)
@@ -28,13 +29,14 @@ static void comparison_release(struct comparison *self)
 
 static int compare(const struct left_behind *found, struct comparison *ret)
 {
-    if (!left_behind_has_catalogue(found)) {
+    if (!left_behind_has_removals(found)) {
         return 0;
     }
     const struct lost_copy *copy = found->live.copies[0];
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS)};
     ret->saved = users_new();
     ret->parted_us = found->wish.is_own ? 0 : found->restored_us;
+    ret->is_newer = left_behind_has_catalogue(found);
     ret->saved_us = copy->list->saved_us;
     return users_set(ret->saved, copy->users) == 0
                ? access_fetch(found->ctl, &request, "compare the users", &ret->own)
@@ -89,7 +91,9 @@ static const char *find_change(const struct comparison *self, const Railgun__Use
             return "the store's newer catalogue lacks one of its tokens, which is revoked";
         }
     }
-    return has_same_rights(own, saved) ? NULL : "it gets the rights in the store's newer catalogue";
+    return !self->is_newer || has_same_rights(own, saved)
+               ? NULL
+               : "it gets the rights in the store's newer catalogue";
 }
 
 static int replace_user(struct ctl *ctl, const struct comparison *self, const Railgun__User *own)
@@ -146,7 +150,7 @@ int newer_users_take(const struct left_behind *found)
         (void) hash_put(names, span_of(own->name), own); /* each comes once */
         result = find_change(&self, own) != NULL ? replace_user(found->ctl, &self, own) : 0;
     }
-    for (size_t i = 0; result == 0 && self.own != NULL && i < users_count(self.saved); i++) {
+    for (size_t i = 0; result == 0 && self.is_newer && i < users_count(self.saved); i++) {
         const Railgun__User *saved = users_at(self.saved, i);
         const Railgun__User *own = hash_get(names, span_of(saved->name));
         bool is_newer = own == NULL && saved->created_us > self.parted_us;
@@ -160,7 +164,7 @@ int newer_users_take(const struct left_behind *found)
             result = lost_access_user(found->ctl, saved, self.parted_us);
         }
     }
-    result = result == 0 && self.own != NULL ? take_quotas(found->ctl, self.saved) : result;
+    result = result == 0 && self.is_newer ? take_quotas(found->ctl, self.saved) : result;
     hash_destroy(&names);
     comparison_release(&self);
     return result;

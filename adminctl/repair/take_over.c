@@ -151,7 +151,7 @@ static int take_newer(struct taking *self, const Railgun__StoreRestored *restore
     if (result == 0 && losses.size != 0 && is_last) {
         ctl_note("the take-over gives up what only the store has of:%s", buf_text(&losses));
     }
-    /* These two come first: the catalogue's revision tells whether the store's is newer. */
+    /* These two come first: the catalogue's revision and the records tell whether the store's is newer. */
     result = result == 0 ? newer_users_take(&found) : result;
     result = result == 0 ? newer_routes_take(&found) : result;
     result = result == 0 ? take_newer_streams(&found, &is_complete) : result;
@@ -199,7 +199,10 @@ static int take(struct taking *self)
     LOCAL_MESSAGE(Railgun__ClusterOk, keyed);
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     int result = find_former(self, &keyed);
-    result = result == 0 ? take_newer(self, keyed->store->restored, false) : result;
+    /* A snapshot of a running cluster has the owner's mark. It would begin to upload when its wait
+     * ends, even during the comparison or after a refusal. So then the fence comes first. */
+    bool waits = self->is_last_owner && !self->uploads;
+    result = result == 0 && !waits ? take_newer(self, keyed->store->restored, false) : result;
     result = result == 0 ? fence(self) : result;
     result = result == 0 ? take_newer(self, keyed->store->restored, true) : result;
     result = result == 0
