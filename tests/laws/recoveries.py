@@ -344,7 +344,7 @@ def drill_becomes_real(way: Recovery) -> None:
 
 
 def unmarked_snapshots_return(way: Recovery) -> None:
-    """Nobody runs `node restored`."""
+    """Nobody runs `node restored`. The take-over comes in the wait before the first uploads."""
     world = way.world
     way.settle()
     way.ship()
@@ -353,6 +353,7 @@ def unmarked_snapshots_return(way: Recovery) -> None:
     way.lose(world.nodes, way.ship())
     for node, copy in copies.items():
         node.replace_disk(copy, "logd", "raftd")
+        node.env["RAILGUN_RAFTD_STORE_MAX_LAG"] = "60s"  # so the wait lasts 24 s instead of 6
     start(world.nodes)
     take_over(way)
 
