@@ -12,12 +12,12 @@ typedef void push_step_fn(struct push *self);
 
 /* With the format `single`, a later record shows whether the receiver works. See witness.c. */
 struct witness {
-    struct batch batch;  /* of the open request */
-    long status;         /* of the failure for which it is sent */
-    uint64_t tried;      /* the last witness that has failed; 0: none */
-    uint64_t taken;      /* the receiver has this record already; 0: none */
-    bool vouches;        /* the records before `taken` are to blame for their failures */
-    bool has_buried;     /* a record became a dead letter, and no request has succeeded since */
+    struct batch batch; /* of the open request */
+    long status;        /* of the failure for which it is sent */
+    uint64_t tried;     /* the last witness that has failed; 0: none */
+    uint64_t taken;     /* the receiver has this record already; 0: none */
+    bool vouches;       /* the records before `taken` are to blame for their failures */
+    bool has_buried;    /* a record became a dead letter, and no request has succeeded since */
 };
 
 struct push {

@@ -25,7 +25,8 @@ def add_partitions(node: Node, name: str, count: int) -> None:
 
 
 def test_last_per_key_gives_each_key_once_with_its_newest_value(node: Node) -> None:
-    for name, options in ("log", []), ("table", ["--table"]):
+    kinds: dict[str, list[str]] = {"log": [], "table": ["--table"]}
+    for name, options in kinds.items():
         node.adminctl("stream", "ensure", name, "--partitions", "2", *options)
         link = Link(node, "")
         publish(link, name, batch(*KEYS, value="old"))
@@ -113,8 +114,10 @@ def test_a_transaction_reaches_all_partitions_of_at_most_16_streams(node: Node) 
     consumer.grant(1)
     consumer.take(1)
     keys = [f"k{i}" for i in range(400)]
-    inputs = {"ranges": {"first": 1, "last": 1}, "whole_topic": True}
-    many = [{"outputs": {"stream": f"wide._p{i + 1}", "batch": batch("x")}} for i in range(17)]
+    inputs: dict[str, Any] = {"ranges": {"first": 1, "last": 1}, "whole_topic": True}
+    many: list[Any] = [
+        {"outputs": {"stream": f"wide._p{i + 1}", "batch": batch("x")}} for i in range(17)
+    ]
     body: Any = b"".join(encode("Txn", fields) for fields in [inputs, *many])
     assert "at most 16 streams" in refusal(consumer.ask("txn", body))
     done = consumer.ask("txn", inputs | {"outputs": {"stream": "wide", "batch": batch(*keys)}})
