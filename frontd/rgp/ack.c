@@ -14,6 +14,7 @@
 #include "common/wire/scan.h"
 
 #include "frontd/stream/channel.h"
+#include "frontd/stream/moves.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/base/upstream.h"
@@ -64,12 +65,14 @@ static void sync_done(struct request *request, enum bus_outcome outcome,
     }
 }
 
-static void note_passed(struct comeback *comeback, const struct frame_view *view)
+static void note_passed(struct channel *channel, const struct frame_view *view)
 {
+    struct comeback *comeback = &channel->comeback;
     if (view->field == RAILGUN__FRAME__BODY_ACK && comeback->token != 0) {
         struct ack_view ack = ack_view(view->body);
         if (ack.epoch == 0 || comeback->epoch == 0 || ack.epoch == comeback->epoch) {
             ledger_ack(&comeback->ledger, &ack);
+            moves_let_go(channel);
         }
     }
 }
@@ -100,7 +103,7 @@ static int consumer_pass(struct session *self, const struct frame_view *view, ui
         return ERR_AGAIN;
     }
     if (view->corr == 0) {
-        note_passed(&channel->comeback, view);
+        note_passed(channel, view);
         channel_send(channel, type, view->body);
         return 0;
     }
@@ -110,7 +113,7 @@ static int consumer_pass(struct session *self, const struct frame_view *view, ui
     }
     request->answer = answer;
     buf_append(&request->keep, view->body);
-    note_passed(&channel->comeback, view);
+    note_passed(channel, view);
     channel->comeback.open_syncs += is_sync;
     if (is_sync) {
         loop_expect_pause(self->frontd->loop);
