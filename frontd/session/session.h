@@ -100,6 +100,7 @@ struct session {
     uint64_t deferred_bytes; /* see stream/deferred.h */
     uint64_t publish_bytes;  /* bytes of Publish frames without an outcome */
     uint64_t move_allowance; /* see stream/moves.h */
+    uint64_t held_job_bytes; /* the sum over its consumers */
     uint64_t reply_bytes;    /* reserved in the output queue for replies */
     uint64_t page_bytes;     /* of the last records for it (crowd.h); 0: there were none */
     struct list channels;    /* struct channel */

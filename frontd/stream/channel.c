@@ -11,6 +11,7 @@
 
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/memory_group.h"
+#include "frontd/stream/moves.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/base/upstream.h"
 
@@ -142,6 +143,8 @@ void channel_remove(struct channel *self)
         session_send(session, self->number, self->leave_corr, RAILGUN__FRAME__BODY_CANCEL_OK,
                      (struct span){0});
     }
+    ledger_drop_held(&self->comeback.ledger);
+    moves_let_go(self);
     ledger_release(&self->comeback.ledger);
     session_corr_close(session, self->corr);
     (void) hash64_remove(session->by_number, self->number);

@@ -105,6 +105,8 @@ struct channel {
     uint64_t floor;
     bool is_queue;
     bool has_jobs; /* see moves_has_jobs */
+    uint64_t held_jobs;
+    uint64_t held_job_bytes; /* an estimate: each finished job takes away an equal part */
     /* It drains a queue. That may take hours, so no request stays open at logd,
      * and the channel goes through the states of one that is OPEN. */
     bool is_leaving;

@@ -69,7 +69,7 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
         excess_take(channel->session, message);
     }
     if (channel->has_jobs) {
-        moves_earn(channel->session, delivery.count, message->body.bytes.size);
+        moves_hold(channel, delivery.count, message->body.bytes.size);
     }
     session_send_batch(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_DELIVER,
                        message->meta, &message->body);

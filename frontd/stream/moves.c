@@ -1,4 +1,5 @@
-/* moves: see the header. Owns session->move_allowance. Must never let a session save up much. */
+/* moves: see the header. Owns session->move_allowance, and the counts of held jobs. Must never
+ * let a session save up much more than it holds. */
 #include "frontd/stream/moves.h"
 
 #include "common/base/minmax.h"
@@ -6,10 +7,12 @@
 #include "common/wire/client.view.h"
 #include "common/wire/txn.h"
 
+#include "frontd/stream/channel.h"
+
 enum {
     JOB_EXTRA_BYTES = 64 << 10, /* a result may be larger than its job */
-    ALLOWANCE_MAX = 2 << 20,
-    OVERDRAFT_PARTS = 8, /* of the quota */
+    SAVINGS_MAX = 2 << 20,      /* beyond the jobs that are held */
+    OVERDRAFT_PARTS = 8,        /* of the quota */
     OVERDRAFT_MIN = 1 << 20,
     /* Until then, other frontds may not know that the quota is reached, and take all publishes. */
     SETTLE_MS = 12000,
@@ -18,6 +21,28 @@ enum {
 void moves_earn(struct session *session, uint64_t jobs, uint64_t bytes)
 {
     moves_refund(session, bytes + jobs * JOB_EXTRA_BYTES);
+}
+
+void moves_hold(struct channel *channel, uint64_t jobs, uint64_t bytes)
+{
+    moves_let_go(channel);
+    channel->held_jobs += jobs;
+    channel->held_job_bytes += bytes;
+    channel->session->held_job_bytes += bytes;
+    moves_earn(channel->session, jobs, bytes);
+}
+
+void moves_let_go(struct channel *channel)
+{
+    uint64_t jobs = ranges_total(channel->comeback.ledger.held);
+    if (jobs >= channel->held_jobs) {
+        return;
+    }
+    uint64_t bytes = channel->held_job_bytes / channel->held_jobs * jobs;
+    channel->session->held_job_bytes -= channel->held_job_bytes - bytes;
+    channel->held_job_bytes = bytes;
+    channel->held_jobs = jobs;
+    moves_refund(channel->session, 0); /* applies the lower limit */
 }
 
 bool moves_allow(const struct session *session, uint64_t corr)
@@ -65,7 +90,8 @@ uint64_t moves_spend(struct session *session, uint64_t bytes)
 
 void moves_refund(struct session *session, uint64_t cost)
 {
-    session->move_allowance = min_u64(session->move_allowance + cost, ALLOWANCE_MAX);
+    session->move_allowance =
+        min_u64(session->move_allowance + cost, session->held_job_bytes + SAVINGS_MAX);
 }
 
 bool moves_fit_quota(struct moves_overdraft *self, uint64_t bytes, uint64_t quota_bytes,

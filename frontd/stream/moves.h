@@ -4,15 +4,22 @@
  *
  * A session earns an *allowance* with each job: a message from a stream that removes what is
  * acknowledged. Each publish spends from the allowance, also while there is room. So a client that
- * mostly publishes has none left when the disk is full. */
+ * mostly publishes has none left when the disk is full. A session can save up the size of the jobs
+ * that it holds, and little more. So it can publish all results of a batch before it acknowledges. */
 #ifndef FRONTD_STREAM_MOVES_H
 #define FRONTD_STREAM_MOVES_H
 
 #include "frontd/session/session.h"
 
+struct channel;
+
 /* Does the stream remove the records that are acknowledged? */
 bool moves_has_jobs(const struct catalog_stream *stream);
-/* The session has got or finished so many jobs, which have `bytes` together. */
+/* The consumer gets so many jobs, which have `bytes` together. Call it before its ledger knows. */
+void moves_hold(struct channel *channel, uint64_t jobs, uint64_t bytes);
+/* The consumer may hold fewer jobs than before: its ledger has changed. */
+void moves_let_go(struct channel *channel);
+/* The session has finished so many jobs. */
 void moves_earn(struct session *session, uint64_t jobs, uint64_t bytes);
 /* Is the session's frame with this corr a move? */
 bool moves_allow(const struct session *session, uint64_t corr);
