@@ -178,6 +178,7 @@ static void kept_add(struct outbox *self, struct outbox_target *target, struct o
     struct outbox_output *own = mem_copy(&run, sizeof(run));
     list_push_back(&target->kept, &own->node);
     self->kept_bytes += memory_of(own);
+    *self->node_bytes += memory_of(own); /* the database saves it, like an output that waits */
 }
 
 /* Drop the runs that are uploaded, and those that exceed the limit. */
@@ -188,6 +189,7 @@ static void kept_drop(struct outbox *self, struct outbox_target *target, uint64_
             break;
         }
         self->kept_bytes -= memory_of(run);
+        *self->node_bytes -= memory_of(run);
         list_remove(&run->node);
         slice_release(&run->batch);
         mem_free(run);

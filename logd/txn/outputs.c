@@ -250,6 +250,9 @@ static uint64_t target_turn(struct stream *stream, struct outbox_target *target,
         }
         return progress->stored.is_removed ? UINT64_MAX : now_ms + GROUPS_FLUSH_MS;
     }
+    if (uploaded_is_awaited(stream)) {
+        return UINT64_MAX; /* uploaded_turn arranges the next turn */
+    }
     if (oldest != NULL && now_ms >= progress->retry.at_ms) {
         target_send(stream, target, oldest);
     }

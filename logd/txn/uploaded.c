@@ -1,5 +1,5 @@
-/* uploaded: see the header. Owns only the questions in flight. Must never take a target that does
- * not answer for one that is uploaded. */
+/* uploaded: see the header. Owns the questions in flight, and keep.stuck_ms of a table of timers.
+ * Must never take a target that does not answer for one that is uploaded. */
 #include "logd/txn/uploaded.h"
 
 #include "logd/consumers/forward.h"
@@ -7,6 +7,7 @@
 #include "logd/stream/body.h"
 
 enum { ASK_MS = 1000, ASK_URGENTLY_MS = 200 }; /* and one more for each target */
+enum { FULL_KEPT_BYTES = 1 << 20, GIVE_WAY_MS = 10000 };
 
 struct question {
     struct logd *logd;
@@ -38,7 +39,11 @@ static void on_answer(void *ud, int error, struct span meta, struct span body)
     struct forward_ok_view answer = forward_ok_view(meta);
     /* After a repair, the target may never reach the awaited end. */
     bool has_all = answer.uploaded >= answer.next_offset;
-    take_answer(stream, target, max_u64(answer.uploaded, has_all ? question->awaited_end : 0));
+    uint64_t uploaded = max_u64(answer.uploaded, has_all ? question->awaited_end : 0);
+    if (uploaded >= question->awaited_end && stream->spec.is_timers) {
+        stream->removal.keep.stuck_ms = 0;
+    }
+    take_answer(stream, target, uploaded);
 }
 
 static void ask(struct stream *stream, struct outbox_target *target, bool hurries)
@@ -62,12 +67,35 @@ static void ask(struct stream *stream, struct outbox_target *target, bool hurrie
     }
 }
 
+static bool is_disk_full(const struct logd *logd)
+{
+    return journal_is_full(logd->journal) || replica_set_knows_full_nodes(logd->replicas);
+}
+
+bool uploaded_is_awaited(const struct stream *stream)
+{
+    return stream->outbox.kept_bytes >= FULL_KEPT_BYTES && is_disk_full(stream->logd);
+}
+
+/* A full disk must drain while the store is down. A restore then looks for an older state. */
+static void give_way(struct stream *stream, struct outbox_target *target, uint64_t now_ms)
+{
+    uint64_t *stuck_ms = &stream->removal.keep.stuck_ms;
+    *stuck_ms = *stuck_ms != 0 ? *stuck_ms : now_ms;
+    if (now_ms >= *stuck_ms + GIVE_WAY_MS) {
+        take_answer(stream, target, UINT64_MAX);
+    }
+}
+
 uint64_t uploaded_turn(struct stream *stream, struct outbox_target *target, uint64_t now_ms)
 {
     uint64_t *asked_ms = &target->progress.asked_ms;
     if (outbox_awaited_end(target) == UINT64_MAX ||
         !logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN)) {
         return UINT64_MAX;
+    }
+    if (stream->outbox.kept_bytes != 0 && is_disk_full(stream->logd)) {
+        give_way(stream, target, now_ms);
     }
     bool hurries = keep_is_urgent(stream);
     uint64_t pause_ms = (hurries ? ASK_URGENTLY_MS : ASK_MS) + hash64_count(stream->outbox.index);

@@ -3,6 +3,7 @@
 
 import json
 import os
+import signal
 import socket
 import subprocess
 from contextlib import ExitStack
@@ -11,7 +12,7 @@ from amqp_health_test import fill, is_refused, main_with_own_mounts, small_node
 from amqp_monitor_test import channel_of
 from amqp_wire import Wire, message, method
 from gateway_node import PATIENCE, Node, wait_for
-from pika.spec import Basic, Channel, Confirm, Connection, Exchange, Queue  # type: ignore[import]
+from pika.spec import Basic, Channel, Confirm, Connection, Exchange, Queue, Tx  # type: ignore[import]
 
 BLOCKING = Connection.Blocked, Connection.Unblocked
 NOISE_BYTES = 100_000
@@ -65,6 +66,22 @@ def test_a_worker_drains_a_full_disk(_: Node) -> None:
         wait_for(lambda: not is_refused(node, "jobs"))
 
 
+def test_a_worker_commits_a_large_batch_on_a_full_disk(_: Node) -> None:
+    count = 30
+    with small_node() as node, Wire(node) as worker:
+        worker.declare("jobs", [os.urandom(NOISE_BYTES) for _job in range(count)])
+        worker.declare("results")
+        node.adminctl("stream", "ensure", "logs")
+        fill(node, "logs")
+        worker.call(Tx.Select())
+        worker.consume("jobs")
+        for job in [worker.read(Basic.Deliver) for _job in range(count)]:
+            worker.send(message("results", bytes(job.body)), Basic.Ack(job.delivery_tag))
+        worker.send(Tx.Commit())
+        worker.read(Tx.CommitOk, skipped=BLOCKING)
+        assert worker.ready("results") == count
+
+
 def test_a_worker_drains_three_full_disks(_: Node) -> None:
     with ExitStack() as stack:
         node = stack.enter_context(small_node())
@@ -96,6 +113,31 @@ def test_delayed_messages_drain_a_full_disk_and_can_be_cancelled(_: Node) -> Non
         while not arrived >= set(range(count - 10)):
             arrived.add(int(reader.read(Basic.Deliver).body[:8]))
         assert name not in node.adminctl("timer", "ls", "_amqp.relay")
+
+
+def test_delayed_messages_drain_a_small_disk_while_the_store_is_down(_: Node) -> None:
+    count = 120
+    with small_node() as node, Wire(node) as wire, Wire(node) as reader:
+        store = node.dir / "store"
+        store.mkdir()
+        node.adminctl("store", "set", f"dir:{store}")
+        declare_delayed(wire, "due")
+        node.adminctl("store", "ship")
+        tierd = next(
+            daemon["pid"]
+            for daemon in json.loads(node.adminctl("status", "-o", "json"))["daemons"]
+            if daemon["daemon"].startswith("tierd")
+        )
+        os.kill(tierd, signal.SIGSTOP)
+        try:
+            wire.send(*(delayed(b"%8d" % i + os.urandom(NOISE_BYTES), 8000) for i in range(count)))
+            reader.consume("due", no_ack=True)
+            arrived: set[int] = set()
+            while arrived != set(range(count)):
+                arrived.add(int(reader.read(Basic.Deliver).body[:8]))
+        finally:
+            os.kill(tierd, signal.SIGCONT)
+        assert "database failed" not in (node.dir / "log/logd.log").read_text()
 
 
 def test_a_producer_that_holds_a_job_cannot_use_up_the_working_room(_: Node) -> None:
