@@ -413,6 +413,11 @@ bool to_logd_has_room(struct to_logd *self)
     return self != NULL;
 }
 
+bool to_logd_reaches_all(const struct to_logd *self)
+{
+    return self != NULL;
+}
+
 bool to_logd_is_cut_off(const struct to_logd *self)
 {
     return self != NULL;

@@ -2,9 +2,9 @@
 #include "logd/stream/body.h"
 #include "logd/stream/keep.h"
 
-void keep_note_inputs(struct stream *stream, uint64_t first, uint64_t last)
+void keep_note_inputs(struct stream *stream, uint64_t group_id, uint64_t first, uint64_t last)
 {
-    (void) stream, (void) first, (void) last;
+    (void) stream, (void) group_id, (void) first, (void) last;
 }
 
 void keep_note_arrival(struct stream *stream, uint64_t group_id, const struct moved_view *moved)
