@@ -218,7 +218,7 @@ static bool moves_messages(const struct groups *self)
 
 static void append_series_floors(const struct groups *self, struct buf *state)
 {
-    const struct ranges *inputs = self->stream->removal.keep.series.inputs;
+    const struct ranges *inputs = keep_seen(self->stream)->series.inputs;
     struct known_group *all = groups_known(self);
     for (const struct known_group *group = all; inputs != NULL && group->id != 0; group++) {
         struct range lowest;
@@ -235,7 +235,7 @@ static void answer_backup(struct groups *self, enum series_question question, ui
                           struct buf *state)
 {
     struct stream *stream = self->stream;
-    const struct keep_series *series = &stream->removal.keep.series;
+    const struct keep_series *series = &keep_of(stream)->series;
     if (question == SERIES_LIST) {
         keep_list_series(stream, from, SOURCE_PART_BYTES, state);
         append_series_floors(self, state);

@@ -272,8 +272,11 @@ static bool read_answer_visible(struct reader *reader)
  * answered: the object store has to send them first, or none of them is wanted. */
 static bool read_answer(struct reader *reader)
 {
-    struct keep *keep = &reader->stream->removal.keep;
-    keep->is_shown = reader->is_for_copy && keep->kept.total != 0;
+    struct keep *keep = reader->stream->removal.keep;
+    if (!reader->is_for_copy || keep == NULL || keep->kept.total == 0) {
+        return read_answer_visible(reader);
+    }
+    keep->is_shown = true;
     bool has_answered = read_answer_visible(reader);
     keep->is_shown = false;
     return has_answered;

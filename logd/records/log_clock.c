@@ -54,7 +54,7 @@ static void replace(struct log_clock *self, struct own_time now, struct log_time
     set(self, now, &time);
     self->is_known = true;
     self->unconfirmed_us = 0;
-    memset(self->guesses, 0, sizeof(self->guesses));
+    memset(self->guessers, 0, sizeof(self->guessers));
 }
 
 void log_clock_assume(struct log_clock *self, struct own_time now, uint64_t steady_us,
@@ -112,8 +112,9 @@ bool log_clock_hear(struct log_clock *self, struct own_time now, const struct lo
         return has_changed;
     }
     for (unsigned i = 0; i < LOG_CLOCK_GUESSES_MAX; i++) {
-        if (self->guesses[i].node == node || self->guesses[i].node == 0) {
-            self->guesses[i] = (struct log_guess){node, told->guess_us - now.steady_us};
+        if (self->guessers[i] == node || self->guessers[i] == 0) {
+            self->guessers[i] = node;
+            self->guesses_ahead_us[i] = told->guess_us - now.steady_us;
             break;
         }
     }
@@ -127,8 +128,8 @@ static uint64_t agreed_us(const struct log_clock *self, struct own_time now, uns
 {
     uint64_t guesses_us[LOG_CLOCK_GUESSES_MAX + 1] = {log_clock_read(self, now).guess_us};
     unsigned count = 1;
-    for (unsigned i = 0; i < LOG_CLOCK_GUESSES_MAX && self->guesses[i].node != 0; i++) {
-        guesses_us[count++] = now.steady_us + self->guesses[i].ahead_us;
+    for (unsigned i = 0; i < LOG_CLOCK_GUESSES_MAX && self->guessers[i] != 0; i++) {
+        guesses_us[count++] = now.steady_us + self->guesses_ahead_us[i];
     }
     uint64_t latest_us = 0;
     for (unsigned i = 0; i < count; i++) {

@@ -22,8 +22,8 @@
 #include <stdint.h>
 
 enum {
-    LOG_CLOCK_DRIFT = 2000, /* two steady clocks may drift apart by one part in this many */
-    LOG_CLOCK_GUESSES_MAX = 8,
+    LOG_CLOCK_DRIFT = 2000,    /* two steady clocks may drift apart by one part in this many */
+    LOG_CLOCK_GUESSES_MAX = 7, /* a stream has at most eight members */
 };
 
 /* This machine's clocks now: see common/store/steady.h. */
@@ -44,16 +44,15 @@ struct log_time {
  * true, so it need not be saved after each change. */
 struct log_clock {
     bool is_known; /* otherwise any news replaces it, and it is neither told nor saved */
+    /* The other replicas that have told a guess for `term`; 0: unused. Not saved. */
+    uint32_t guessers[LOG_CLOCK_GUESSES_MAX];
     uint64_t term;
     uint64_t ahead_us;       /* steady_us minus the machine's steady clock */
     uint64_t off_us;         /* wait_us minus steady_us */
     uint64_t guess_ahead_us; /* guess_us minus the machine's clock for delays */
     uint64_t learnt_us;      /* since then, the bound allows for drift; 0: this replica has led */
     uint64_t unconfirmed_us; /* the part of off_us that waits for rule 5; not saved */
-    struct log_guess {       /* of other replicas, for `term`; not saved */
-        uint32_t node;       /* 0: unused */
-        uint64_t ahead_us;   /* of this machine's steady clock */
-    } guesses[LOG_CLOCK_GUESSES_MAX];
+    uint64_t guesses_ahead_us[LOG_CLOCK_GUESSES_MAX]; /* of this machine's steady clock */
 };
 
 struct log_time log_clock_read(const struct log_clock *self, struct own_time now);

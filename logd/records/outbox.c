@@ -264,6 +264,8 @@ void outbox_clear(struct outbox *self)
     }
     self->dropped = 0;
     self->copier_count = 0;
+    mem_free(self->copiers);
+    self->copiers = NULL;
     hash64_destroy(&self->index);
     ranges_destroy(&self->fed);
 }
@@ -377,6 +379,9 @@ static void copier_set(struct outbox *self, const struct copier_view *copier)
     bool lacks_room = self->copier_count == OUTBOX_COPIERS_MAX && copier->end != 0 &&
                       outbox_find_copier(self, copier->id) == NULL;
     unsigned kept = 0;
+    if (self->copiers == NULL) {
+        self->copiers = MEM_NEW_ARRAY(OUTBOX_COPIERS_MAX, struct outbox_copier);
+    }
     for (unsigned i = lacks_room; i < self->copier_count; i++) {
         if (self->copiers[i].id != copier->id) {
             self->copiers[kept++] = self->copiers[i];

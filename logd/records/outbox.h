@@ -91,7 +91,7 @@ struct outbox {
     uint64_t dropped;     /* records whose targets were removed */
     /* By log group: the offset after the newest output or dead letter there. NULL: none. */
     struct ranges *fed;
-    struct outbox_copier copiers[OUTBOX_COPIERS_MAX];
+    struct outbox_copier *copiers; /* room for OUTBOX_COPIERS_MAX; NULL: there has been none */
     unsigned copier_count;
 };
 

@@ -45,8 +45,8 @@ struct stream_clock { /* see clock.c */
     struct log_clock log;
     uint64_t off_us;     /* replicated: the log's clock for delays minus its steady clock */
     bool has_news;       /* off_us has changed, and the leader has to log it */
-    uint64_t applied_us; /* time of the newest applied entry; 0: none yet */
     bool has_open_mark;  /* the timeline has marks whose entry is not applied */
+    uint64_t applied_us; /* time of the newest applied entry; 0: none yet */
     uint64_t marked_us;  /* time of the newest applied mark, if has_open_mark */
 };
 
@@ -92,14 +92,15 @@ struct stream {
     struct buf fence;          /* empty: none */
     uint64_t fence_version;    /* changes with the fence */
     struct buf last_id;        /* ID of the newest record, in case all records are removed */
+    uint64_t frozen_index;     /* the entry that has set FROZEN_YES; 0: the stream is not frozen */
     /* The stream gets records only from a backup (restore.h), and nobody else may use it. The times
      * in its log are those of the records: they stand still between them. */
     bool is_restoring; /* unlike spec.restoring, set before the first configuration is committed */
-    uint64_t frozen_index; /* the entry that has set FROZEN_YES; 0: the stream is not frozen */
-    bool is_copy;          /* it gets records only from a copier, or it stands for a mirror */
+    bool is_copy;      /* it gets records only from a copier, or it stands for a mirror */
 
-    bool follows;  /* this replica does not lead: see lead.h */
-    uint64_t term; /* the term in which this replica was last elected; 0: never */
+    bool follows;        /* this replica does not lead: see lead.h */
+    uint32_t first_node; /* of the stream's placement; 0: not known */
+    uint64_t term;       /* the term in which this replica was last elected; 0: never */
     /* since when this replica tries to let another one lead; 0: it does not */
     uint64_t ends_since_ms;
     /* before this time, this replica does not try to let another one lead */
@@ -107,17 +108,16 @@ struct stream {
     uint64_t heir_index;     /* the entry that its heir must store before it votes; 0: none */
     uint64_t ended_term;     /* the catalogue asks the leader of this term to step down */
     uint64_t leads_since_ms; /* loop time when this node became the leader */
-    uint32_t first_node;     /* of the stream's placement; 0: not known */
     /* the nodes of its members, as the catalogue lists them; 0: none */
     uint32_t member_nodes[STREAM_MEMBERS_MAX];
 
     struct stream_status status;
-    bool is_only_copy;    /* the catalogue says that no other node can serve the stream */
-    uint32_t incarnation; /* 0: the first one */
-    uint32_t holds;       /* copies and chunk jobs that work for the replica: see stream_reset */
-    uint64_t sent_bytes;  /* that other replicas have copied from this one */
-    struct stream_rate rate;
+    bool is_only_copy;      /* the catalogue says that no other node can serve the stream */
     bool is_seen_elsewhere; /* its uploaded records, while this node is being removed */
+    uint32_t incarnation;   /* 0: the first one */
+    uint32_t holds;         /* copies and chunk jobs that work for the replica: see stream_reset */
+    uint64_t sent_bytes;    /* that other replicas have copied from this one */
+    struct stream_rate rate;
 
     uint64_t closed_us; /* when the catalogue has deleted it */
     struct buf wanted;  /* EntryConfig to be proposed or in flight; empty: none */
@@ -183,6 +183,8 @@ struct stream {
     enum stream_unsaved unsaved;
     bool in_sweep;
     bool groups_replaced; /* the database may hold groups that no longer exist */
+    bool has_fresh;       /* records were committed since groups_wake */
+    bool keep_has_begun;  /* this leader has judged what it must keep: see keep.c */
     struct list unsaved_link;
     uint64_t save_at_ms; /* until then, the stream is saved only together with all others */
     uint64_t save_debt;  /* bytes that its log must grow by until a save is worth its cost */
@@ -190,7 +192,6 @@ struct stream {
     uint64_t applied_index;
     uint64_t applied_saved; /* index loaded from Berkeley DB: replay begins after it */
 
-    bool has_fresh; /* records were committed since groups_wake */
     struct list dirty_link;
     struct stream_flush flush;
 };

@@ -2,6 +2,7 @@
  * consumer, nor let a client be refused for long because of kept records. */
 #include "logd/stream/keep.h"
 
+#include "common/base/mem.h"
 #include "common/base/ranges.h"
 #include "common/gateways/amqp_names.h"
 #include "common/wire/fields.h"
@@ -31,17 +32,17 @@ static bool may_keep(const struct stream *stream)
     return stream->spec.retention != 0 && !stream->spec.table && stream->spec.per_key == 0 &&
            !stream->is_copy &&
            (needs_marks(stream) || stream->outbox.copier_count != 0 ||
-            stream->removal.keep.series.until_ms != 0);
+            keep_seen(stream)->series.until_ms != 0);
 }
 
 static void note_moved(struct stream *stream, uint64_t first, uint64_t last)
 {
-    struct keep *self = &stream->removal.keep;
     first = max_u64(first, stream->first_offset);
     last = min_u64(last, stream->next_offset - 1);
     if (first > last || !may_keep(stream)) {
         return;
     }
+    struct keep *self = keep_of(stream);
     offset_set_add(&self->moved, first, last);
     if (self->series.until_ms != 0) {
         offset_set_add(&self->series.moved, first, last);
@@ -51,14 +52,14 @@ static void note_moved(struct stream *stream, uint64_t first, uint64_t last)
 /* A new leader does not know which messages the leader before it has moved. */
 static void begin(struct stream *stream)
 {
-    struct keep *self = &stream->removal.keep;
     const struct outbox *outbox = &stream->outbox;
-    if (self->has_begun || !stream_is_open(stream)) {
+    if (stream->keep_has_begun || !stream_is_open(stream)) {
         return;
     }
-    self->has_begun = true;
+    stream->keep_has_begun = true;
     if (outbox_find_copier(outbox, SERIES_JOIN) != NULL) {
-        self->series = (struct keep_series){now_of(stream) + SERIES_MS, .fed = ranges_new()};
+        keep_of(stream)->series =
+            (struct keep_series){now_of(stream) + SERIES_MS, .fed = ranges_new()};
     }
     bool has_moved = outbox->fed != NULL || span_is(stream_name(stream), AMQP_RELAY_STREAM);
     if (!list_is_empty(&outbox->targets) || (outbox->copier_count != 0 && has_moved)) {
@@ -70,9 +71,9 @@ static void begin(struct stream *stream)
 
 void keep_note_inputs(struct stream *stream, uint64_t group_id, uint64_t first, uint64_t last)
 {
-    struct keep_series *series = &stream->removal.keep.series;
-    struct range lowest;
     note_moved(stream, first, last);
+    const struct keep_series *series = &keep_seen(stream)->series;
+    struct range lowest;
     if (series->inputs != NULL &&
         (!ranges_find(series->inputs, group_id, &lowest) || first < lowest.value)) {
         ranges_set(series->inputs, group_id, group_id, first);
@@ -82,7 +83,7 @@ void keep_note_inputs(struct stream *stream, uint64_t group_id, uint64_t first, 
 void keep_note_arrival(struct stream *stream, uint64_t group_id, const struct moved_view *moved)
 {
     if (needs_marks(stream) && moved->first != 0) {
-        VIEW_WRITE(&stream->removal.keep.marks, entry_acks,
+        VIEW_WRITE(&keep_of(stream)->marks, entry_acks,
                    WITH_MESSAGE(moved, rewind, WITH(log_group, moved->log_group),
                                 WITH(stream_id, moved->stream_id), WITH(group_id, group_id),
                                 WITH(floor, moved->first - 1), WITH(next_offset, moved->end),
@@ -92,7 +93,10 @@ void keep_note_arrival(struct stream *stream, uint64_t group_id, const struct mo
 
 int keep_log_arrivals(struct stream *stream)
 {
-    struct buf *marks = &stream->removal.keep.marks;
+    if (stream->removal.keep == NULL) {
+        return 0;
+    }
+    struct buf *marks = &stream->removal.keep->marks;
     while (marks->size != 0) {
         struct span rest = buf_span(marks);
         struct pb_field field;
@@ -114,15 +118,15 @@ int keep_log_arrivals(struct stream *stream)
 
 void keep_sort(struct stream *stream, uint64_t first, uint64_t last, struct offset_set *due)
 {
-    struct keep *self = &stream->removal.keep;
     begin(stream);
+    const struct keep *self = keep_seen(stream);
     for (struct range run;
          first <= last && offset_set_find_from(&self->moved, first, &run) && run.first <= last;
          first = run.last + 1) {
         if (first < run.first) {
             offset_set_add(due, first, run.first - 1);
         }
-        offset_set_add(&self->kept, run.first, min_u64(run.last, last));
+        offset_set_add(&keep_of(stream)->kept, run.first, min_u64(run.last, last));
     }
     if (first <= last) {
         offset_set_add(due, first, last);
@@ -131,9 +135,12 @@ void keep_sort(struct stream *stream, uint64_t first, uint64_t last, struct offs
 
 uint64_t keep_from_trim(struct stream *stream, uint64_t last)
 {
-    struct keep *self = &stream->removal.keep;
-    struct range run;
     begin(stream);
+    struct keep *self = stream->removal.keep;
+    struct range run;
+    if (self == NULL) {
+        return last;
+    }
     if (offset_set_find_from(&self->moved, 0, &run) && run.first <= last) {
         removal_hide(stream, run.first, last);
         offset_set_drop_below(&self->moved, last + 1);
@@ -175,7 +182,7 @@ static void log_copier(struct stream *stream, uint64_t id, uint64_t end)
 /* Nothing tells a source that a mirror was deleted. */
 static void forget_still_copiers(struct stream *stream)
 {
-    struct keep *self = &stream->removal.keep;
+    struct keep *self = keep_of(stream);
     for (unsigned i = 0; i < stream->outbox.copier_count; i++) {
         struct outbox_copier copier = stream->outbox.copiers[i];
         struct range run;
@@ -201,12 +208,12 @@ static void end_series(struct stream *stream)
     if (outbox_find_copier(&stream->outbox, SERIES_JOIN) != NULL) {
         log_copier(stream, SERIES_JOIN, 0);
     }
-    series_release(&stream->removal.keep.series);
+    series_release(&keep_of(stream)->series);
 }
 
 static uint64_t find_needed_from(struct stream *stream)
 {
-    struct keep *self = &stream->removal.keep;
+    struct keep *self = keep_of(stream);
     uint64_t for_store = outbox_needed_from(&stream->outbox);
     uint64_t for_mirrors = outbox_copied_below(&stream->outbox);
     bool is_full = is_disk_full(stream);
@@ -228,8 +235,11 @@ static uint64_t find_needed_from(struct stream *stream)
 
 void keep_turn(struct stream *stream, struct offset_set *due)
 {
-    struct keep *self = &stream->removal.keep;
     begin(stream);
+    struct keep *self = stream->removal.keep;
+    if (self == NULL) {
+        return;
+    }
     if (self->series.until_ms != 0 && now_of(stream) >= self->series.until_ms) {
         end_series(stream);
     } else if (self->series.until_ms != 0) {
@@ -257,7 +267,7 @@ void keep_turn(struct stream *stream, struct offset_set *due)
 bool keep_delays_end(struct stream *stream)
 {
     bool is_needed = needs_marks(stream) && outbox_needed_from(&stream->outbox) != UINT64_MAX;
-    return is_needed && lasts_ms(stream, &stream->removal.keep.ending_ms, true) < GIVE_WAY_MS;
+    return is_needed && lasts_ms(stream, &keep_of(stream)->ending_ms, true) < GIVE_WAY_MS;
 }
 
 /* --- copies --- */
@@ -291,7 +301,7 @@ static bool have_arrived(const struct stream *stream, uint64_t index)
 bool keep_join_series(struct stream *stream, enum series_question question, uint64_t index,
                       bool is_logged)
 {
-    struct keep_series *self = &stream->removal.keep.series;
+    struct keep_series *self = &keep_of(stream)->series;
     bool has_file = self->file_end != 0 && self->file_end != SERIES_NO_FILE;
     begin(stream);
     if (!logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN)) {
@@ -321,7 +331,7 @@ bool keep_join_series(struct stream *stream, enum series_question question, uint
 
 void keep_list_series(struct stream *stream, uint64_t from, size_t bytes_max, struct buf *state)
 {
-    const struct keep *self = &stream->removal.keep;
+    const struct keep *self = keep_seen(stream);
     /* A finished message may not be hidden yet. */
     LOCAL_OFFSET_SET(finished);
     LOCAL_BUF(offsets);
@@ -338,13 +348,13 @@ void keep_list_series(struct stream *stream, uint64_t from, size_t bytes_max, st
 
 bool keep_is_urgent(const struct stream *stream)
 {
-    return stream->removal.keep.ending_ms != 0 || is_disk_full(stream) ||
+    return keep_seen(stream)->ending_ms != 0 || is_disk_full(stream) ||
            stream->outbox.kept_bytes >= OUTBOX_KEPT_BYTES_MAX / 4;
 }
 
 uint64_t keep_count(const struct stream *stream)
 {
-    uint64_t count = stream->removal.keep.kept.total;
+    uint64_t count = keep_seen(stream)->kept.total;
     LIST_EACH (const struct outbox_target, target, &stream->outbox.targets, node) {
         LIST_EACH (const struct outbox_output, run, &target->kept, node) {
             count += run->count;
@@ -355,7 +365,7 @@ uint64_t keep_count(const struct stream *stream)
 
 void keep_save(const struct stream *stream, struct buf *state)
 {
-    const struct offset_set *kept = &stream->removal.keep.kept;
+    const struct offset_set *kept = &keep_seen(stream)->kept;
     if (kept->total != 0) {
         size_t field = pb_begin(state, STREAM_STATE__KEPT);
         offset_set_write(kept, 0, UINT64_MAX, SIZE_MAX, state);
@@ -363,11 +373,31 @@ void keep_save(const struct stream *stream, struct buf *state)
     }
 }
 
-void keep_release(struct keep *self)
+struct keep *keep_of(struct stream *stream)
 {
+    if (stream->removal.keep == NULL) {
+        stream->removal.keep = MEM_NEW(struct keep);
+    }
+    return stream->removal.keep;
+}
+
+const struct keep *keep_seen(const struct stream *stream)
+{
+    static const struct keep none;
+    return stream->removal.keep != NULL ? stream->removal.keep : &none;
+}
+
+void keep_release(struct stream *stream)
+{
+    struct keep *self = stream->removal.keep;
+    stream->removal.keep = NULL;
+    stream->keep_has_begun = false;
+    if (self == NULL) {
+        return;
+    }
     offset_set_release(&self->moved);
     offset_set_release(&self->kept);
     series_release(&self->series);
     buf_release(&self->marks);
-    *self = (struct keep){0};
+    mem_free(self);
 }

@@ -38,7 +38,6 @@ struct keep {
     struct offset_set kept;  /* hidden, and not due yet */
     struct buf marks;        /* an EntryAcks with those that are not proposed yet */
     struct keep_series series;
-    bool has_begun;
     bool is_shown; /* a copier is reading: kept records do not count as hidden */
     uint64_t look_at_ms;
     uint64_t needed_from; /* for the store, at the last look */
@@ -49,6 +48,11 @@ struct keep {
     uint64_t behind_ms[OUTBOX_COPIERS_MAX]; /* that copier stands still below a kept record */
     struct outbox_copier copiers[OUTBOX_COPIERS_MAX]; /* as they were at the last look */
 };
+
+/* The stream's state, which is created if there is none yet. Most streams never need it. */
+struct keep *keep_of(struct stream *stream);
+/* The same for reading: a zeroed state if there is none. */
+const struct keep *keep_seen(const struct stream *stream);
 
 /* --- call these before the entry that finishes the messages is proposed --- */
 
@@ -88,6 +92,6 @@ uint64_t keep_count(const struct stream *stream);
 /* Append StreamState.kept. */
 void keep_save(const struct stream *stream, struct buf *state);
 
-void keep_release(struct keep *self);
+void keep_release(struct stream *stream);
 
 #endif

@@ -11,7 +11,8 @@ enum { DUE_MS = 100 };
 const struct offset_set *removal_hidden(const struct stream *stream)
 {
     const struct removal *self = &stream->removal;
-    return self->hidden.total != 0 && !self->keep.is_shown ? &self->hidden : &self->removed;
+    bool is_shown = self->keep != NULL && self->keep->is_shown;
+    return self->hidden.total != 0 && !is_shown ? &self->hidden : &self->removed;
 }
 
 const struct offset_set *removal_logged(const struct stream *stream)
@@ -312,8 +313,10 @@ void removal_trim(struct stream *stream)
     offset_set_drop_below(&self->removed, stream->first_offset);
     offset_set_drop_below(&self->hidden, stream->first_offset);
     offset_set_drop_below(&self->due, stream->first_offset);
-    offset_set_drop_below(&self->keep.moved, stream->first_offset);
-    offset_set_drop_below(&self->keep.kept, stream->first_offset);
+    if (self->keep != NULL) {
+        offset_set_drop_below(&self->keep->moved, stream->first_offset);
+        offset_set_drop_below(&self->keep->kept, stream->first_offset);
+    }
 }
 
 void removal_follow(struct stream *stream)
@@ -322,7 +325,7 @@ void removal_follow(struct stream *stream)
     size_follow(stream);
     offset_set_release(&stream->removal.hidden);
     offset_set_release(&stream->removal.due);
-    keep_release(&stream->removal.keep);
+    keep_release(stream);
     stream->removal.proposed_index = 0;
     stream->removal.forgetting_below = 0;
     stream->removal.reserve_bytes = 0;

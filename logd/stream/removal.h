@@ -27,7 +27,7 @@ struct removal {
     uint64_t reserve_bytes;    /* of its entries since the log last had room for records */
     struct offset_set hidden;  /* removed or due offsets; empty until an offset becomes due */
     struct offset_set due;     /* not proposed yet */
-    struct keep keep;
+    struct keep *keep;         /* NULL: not needed so far; use keep_of and keep_seen */
     uint64_t due_at_ms;
     uint64_t proposed_index; /* of the last entry of removal_propose */
 };

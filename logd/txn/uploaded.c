@@ -41,7 +41,7 @@ static void on_answer(void *ud, int error, struct span meta, struct span body)
     bool has_all = answer.uploaded >= answer.next_offset;
     uint64_t uploaded = max_u64(answer.uploaded, has_all ? question->awaited_end : 0);
     if (uploaded >= question->awaited_end && stream->spec.is_timers) {
-        stream->removal.keep.stuck_ms = 0;
+        keep_of(stream)->stuck_ms = 0;
     }
     take_answer(stream, target, uploaded);
 }
@@ -80,7 +80,7 @@ bool uploaded_is_awaited(const struct stream *stream)
 /* A full disk must drain while the store is down. A restore then looks for an older state. */
 static void give_way(struct stream *stream, struct outbox_target *target, uint64_t now_ms)
 {
-    uint64_t *stuck_ms = &stream->removal.keep.stuck_ms;
+    uint64_t *stuck_ms = &keep_of(stream)->stuck_ms;
     *stuck_ms = *stuck_ms != 0 ? *stuck_ms : now_ms;
     if (now_ms >= *stuck_ms + GIVE_WAY_MS) {
         take_answer(stream, target, UINT64_MAX);

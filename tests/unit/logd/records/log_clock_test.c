@@ -112,7 +112,7 @@ static void save_if(struct world *self, struct node *node, bool has_changed)
 {
     if (has_changed && !goes_wrong(self)) {
         node->saved = node->state;
-        memset(node->saved.clock.guesses, 0, sizeof(node->saved.clock.guesses));
+        memset(node->saved.clock.guessers, 0, sizeof(node->saved.clock.guessers));
     }
 }
 
