@@ -405,6 +405,42 @@ static void rename_default_dedup(Railgun__StreamSpec *spec)
     }
 }
 
+static void take_base64(struct parser *parser, struct buf *out)
+{
+    struct text bytes = parser_base64(parser);
+    buf_set(out, span_make(bytes.data, bytes.size));
+}
+
+static void take_into(struct parser *parser, struct buf *out)
+{
+    char *text = take_value(parser);
+    buf_set(out, span_of(text));
+    mem_free(text);
+}
+
+/* Check the fields that were read. Moves `self` to `ret_backup`, or releases it. */
+static int finish_reading(struct reading *reading, struct backup *self, bool refuses_ids,
+                          struct backup *ret_backup)
+{
+    struct parser *parser = &reading->parser;
+    struct buf *problem = reading->problem;
+    if (self->name == NULL || self->spec == NULL || self->version == 0 || self->first_offset == 0 ||
+        self->next_offset < self->first_offset || self->moved_from > self->next_offset ||
+        (self->moved_from != 0 && self->moved_from < self->first_offset)) {
+        (void) parser_fail(parser, "a field is missing or wrong");
+    }
+    if (parser->problem != NULL) {
+        buf_printf(problem, "%s%s", problem->size > 0 ? ": " : "", parser->problem);
+        backup_release(self);
+        return ERR_BAD_FORMAT;
+    }
+    if (!refuses_ids) {
+        rename_default_dedup(self->spec);
+    }
+    *ret_backup = *self;
+    return 0;
+}
+
 int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem)
 {
     struct reading reading = {.parser = {.at = json->data, .end = json->data + json->size},
@@ -422,26 +458,18 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "version")) {
             self.version = take_number(parser);
         } else if (is(field, "source_id_base64")) {
-            struct text id = parser_base64(parser);
-            buf_append(&self.source_id, span_make(id.data, id.size));
+            take_base64(parser, &self.source_id);
         } else if (is(field, "timer_mark_base64")) {
-            struct text mark = parser_base64(parser);
-            buf_set(&self.timer_mark, span_make(mark.data, mark.size));
+            take_base64(parser, &self.timer_mark);
         } else if (is(field, "origins")) {
-            char *text = take_value(parser);
-            buf_set(&self.origins, span_of(text));
-            mem_free(text);
+            take_into(parser, &self.origins);
         } else if (is(field, "timers")) {
             self.timers = take_number(parser);
         } else if (is(field, "mirror")) {
-            char *text = take_value(parser);
-            buf_set(&self.mirror, span_of(text));
-            mem_free(text);
+            take_into(parser, &self.mirror);
         } else if (is(field, "feeds")) {
-            char *text = take_value(parser);
-            buf_set(&self.feeds, span_of(text));
+            take_into(parser, &self.feeds);
             self.has_feeds = true;
-            mem_free(text);
         } else if (is(field, "refuses_ids")) {
             refuses_ids = take_number(parser) != 0;
         } else if (is(field, "fork")) {
@@ -469,19 +497,5 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
             parser_skip(parser);
         }
     }
-    if (self.name == NULL || self.spec == NULL || self.version == 0 || self.first_offset == 0 ||
-        self.next_offset < self.first_offset || self.moved_from > self.next_offset ||
-        (self.moved_from != 0 && self.moved_from < self.first_offset)) {
-        (void) parser_fail(parser, "a field is missing or wrong");
-    }
-    if (parser->problem != NULL) {
-        buf_printf(problem, "%s%s", problem->size > 0 ? ": " : "", parser->problem);
-        backup_release(&self);
-        return ERR_BAD_FORMAT;
-    }
-    if (!refuses_ids) {
-        rename_default_dedup(self.spec);
-    }
-    *ret_backup = self;
-    return 0;
+    return finish_reading(&reading, &self, refuses_ids, ret_backup);
 }

@@ -12,7 +12,8 @@
 static bool needs_quotes(struct span word)
 {
     for (size_t i = 0; i < word.size; i++) {
-        if (!name_byte_is_allowed(word.data[i]) && memchr("./:=@%+,", word.data[i], 8) == NULL) {
+        uint8_t byte = word.data[i];
+        if (!name_byte_is_allowed(byte) && (byte == 0 || strchr("./:=@%+,", byte) == NULL)) {
             return true;
         }
     }

@@ -53,7 +53,7 @@ int txn_read(struct span body, struct txn *ret_txn, const char **ret_problem)
 {
     struct txn *self = ret_txn;
     struct span item;
-    struct span names[TXN_OUTPUTS_MAX];
+    struct span names[TXN_OUTPUTS_MAX] = {0};
     uint64_t last = 0;
     struct txn_view txn;
     int error = view_read_strictly(&txn_view_type, VIEW_STRICT_MESSAGES, body, &txn);

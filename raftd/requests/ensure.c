@@ -226,6 +226,18 @@ static bool may_create(const struct raftd *self, const struct ensure_request *re
     return makes_table;
 }
 
+/* Returns NULL if the request asks for no stream setting of level 7. */
+static const char *level_seven_feature(const struct ensure_request *request)
+{
+    if (request->kind != SPEC_STREAM) {
+        return NULL;
+    }
+    if (request->wanted.numbers[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF) {
+        return "a stream that refuses message IDs";
+    }
+    return request->wanted.numbers[SPEC_STREAM_AWAITS] != 0 ? "a stream that is on hold" : NULL;
+}
+
 int handle_ensure_prepare(struct raftd *self, const struct ensure_request *request,
                           const struct ensure_decision *decision, level_fn *need,
                           struct founding *ret_founding, struct buf *problem)
@@ -299,13 +311,8 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
                                  "more groups than the cluster or the quota allows");
         error = ERR_QUOTA;
     }
-    if (error == 0 && request->kind == SPEC_STREAM &&
-        request->wanted.numbers[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF) {
-        error = need(self, CLUSTER_LEVEL_SEVEN, "a stream that refuses message IDs", problem);
-    }
-    if (error == 0 && request->kind == SPEC_STREAM &&
-        request->wanted.numbers[SPEC_STREAM_AWAITS] != 0) {
-        error = need(self, CLUSTER_LEVEL_SEVEN, "a stream that is on hold", problem);
+    if (error == 0 && level_seven_feature(request) != NULL) {
+        error = need(self, CLUSTER_LEVEL_SEVEN, level_seven_feature(request), problem);
     }
     uint32_t replicas = 0;
     if (error == 0 && may_create(self, request, decision, &replicas)) {
