@@ -43,6 +43,7 @@ class Sites:
                 check_users: Callable[[], None] = lambda: None) -> None:
         with self.site(cluster, programs, 'restore from the store'):
             cluster.must(SITE, 'restore', '--from', STORE, '--key', 'store.key')
+            cluster.must(SITE, 'cluster', 'resume')  # a drill does not take the store over
             check_users()
 
     def restore_backups(self, cluster: Cluster, programs: str) -> None:
