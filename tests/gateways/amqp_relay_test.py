@@ -302,11 +302,12 @@ def test_a_full_table_of_timers_nacks(_: Node) -> None:
         with channel_of(node) as channel:
             declare_delayer(channel, "later")
             with channel.connection.channel() as hasty:
-                for _turn in range(14_000):  # each takes 80 bytes
+                for _turn in range(10_000):  # each takes 80 bytes; more would wait for room
                     send(hasty, "later", b"", "later", headers=delay)
             with suppress(pika.exceptions.NackError):
-                send(channel, "later", b"", "later", headers=delay)
-                raise AssertionError("it was confirmed")
+                for _turn in range(4_000):
+                    send(channel, "later", b"", "later", headers=delay)
+                raise AssertionError("all were confirmed")
 
 
 if __name__ == "__main__":
