@@ -90,7 +90,7 @@ static void put_stream_spec(struct output *out, Railgun__StreamSpec spec)
         dedup.mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
         spec.dedup = &dedup;
     }
-    spec.awaits = NULL; /* a restore decides that anew */
+    spec.awaits = NULL; /* the restore decides which streams this stream must wait for */
     put_spec(out, &spec.base);
 }
 

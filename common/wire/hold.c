@@ -31,8 +31,8 @@ bool cluster_hold_stops_routing(const struct cluster_mode *mode)
     return cluster_hold_is_at_least(mode, HOLD_RESTORE);
 }
 
-/* A restore creates the users anew. Those that the cluster had before it are not outdated, and one
- * of them may be running the restore. */
+/* The hold of a restore refuses only the users that were created since the hold began.
+ * The cluster's earlier users are current, and may be running the restore. */
 bool cluster_hold_refuses(const struct cluster_mode *mode, uint64_t user_created_us)
 {
     return cluster_hold_is_at_least(mode, HOLD_OLD_COPY) ||

@@ -16,7 +16,7 @@ enum { IDS_AT_ONCE = 4096 };
 
 /* What one other partition has to do with the batch. */
 struct other {
-    struct buf asked; /* the numbers of the records whose IDs it is asked for, as uint32_t */
+    struct buf asked; /* uint32_t numbers of the records whose IDs are sought in this partition */
     struct buf tombstones;
 };
 
