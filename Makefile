@@ -65,8 +65,8 @@ PB_HDR := $(PROTOS:%.proto=$(GEN)/%.pb-c.h) $(PROTOS:%.proto=$(GEN)/%.view.h) $(
 PB_OBJ := $(PROTOS:%.proto=$(B)/%.pb-c.o) $(PROTOS:%.proto=$(B)/%.view.o)
 
 objects  = $(patsubst %.c,$(B)/%.o,$(wildcard $(1)/*.c))
-# The objects of a program's modules, which are the folders directly below the program's folder.
-modules  = $(if $(filter $(PROGRAMS) client,$(1)),$(call objects,$(1)/*))
+# The objects of a program's modules, which are the folders below the program's folder.
+modules  = $(if $(filter $(PROGRAMS) client,$(1)),$(call objects,$(1)/*) $(call objects,$(1)/*/*))
 archive  = $(B)/lib/$(subst /,_,$(1)).a
 # In link order: an archive comes before those that it uses.
 DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/chunk common/packed common/store common/access common/gateways common/show common/schedule common/wire common/base,$(call archive,$(a)))
@@ -138,7 +138,7 @@ $(B)/%.o: %.c Makefile | $(PB_HDR)
 	$(Q)$(COMPILE) $(CFLAGS_ALL) $(WARN) $(WARN_$(subst /,_,$(*D))) -MMD -MP -c $< -o $@
 
 # With sanitizers, optimising takes longer than it saves in the tests, except in these folders.
-BUSY := common/base common/wire common/packed common/store common/chunk common/raft common/mesh routerd/matcher frontd/switch logd/group tests/sim
+BUSY := common/base common/wire common/packed common/store common/chunk common/raft common/mesh routerd/matcher frontd/topics/switch logd/group tests/sim
 $(foreach d,$(BUSY),build/asan/$(d)/%.o): private CFLAGS_ALL += -O1
 # These folders are large, and run little. The same checks compile faster as calls than inline.
 ASAN_CALLS := $(if $(findstring clang,$(CC)),,--param asan-instrumentation-with-call-threshold=0)
@@ -146,8 +146,8 @@ $(foreach d,adminctl tests/system tests/unit,build/asan/$(d)/%.o): private CFLAG
 
 # The dashboard's page and the parts of the OpenAPI description are compiled into frontd. The compiler
 # does not list them as dependencies, so make and ccache are told here.
-EMBEDDED  := $(wildcard frontd/dashboard/page/* frontd/*/*.json)
-EMBEDDING := $(foreach d,web api dashboard,$(call objects,frontd/$(d)))
+EMBEDDED  := $(wildcard frontd/http/dashboard/page/* frontd/*/*/*.json)
+EMBEDDING := $(foreach d,web api dashboard,$(call objects,frontd/http/$(d)))
 $(EMBEDDING): $(EMBEDDED)
 $(EMBEDDING): private export CCACHE_EXTRAFILES := $(subst $() ,:,$(EMBEDDED))
 

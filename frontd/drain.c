@@ -5,11 +5,11 @@
 
 #include "frontd/conn/listener.h"
 #include "frontd/gateway/ports.h"
-#include "frontd/neighbours/neighbours.h"
-#include "frontd/responses/asked.h"
-#include "frontd/responses/given.h"
+#include "frontd/topics/neighbours/neighbours.h"
+#include "frontd/topics/responses/asked.h"
+#include "frontd/topics/responses/given.h"
 #include "frontd/stream/channel.h"
-#include "frontd/switch/switch.h"
+#include "frontd/topics/switch/switch.h"
 
 enum {
     LOOK_MS = 20,

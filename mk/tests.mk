@@ -2,7 +2,7 @@
 .PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan \
         laws beside-kafka beside-nats beside-rabbit kills damage partitions kafka-storms kafka-txn-storms jetstream-storms amqp-storms planted store caches fuzz fuzz-bins docs compat lint
 
-UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
+UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c tests/unit/*/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
 SYSTEM_BIN := $(B)/tests/system/system
 FUZZ_SRC  := $(wildcard tests/fuzz/*_fuzz.c)
@@ -25,7 +25,7 @@ unit_own = $(if $(wildcard $(unit_daemon)/$(unit_daemon).c),$(call archive,$(uni
 
 # Tests compile much faster without optimisation. But those that compare with a model need it.
 TEST_FLAGS := -O0 -U_FORTIFY_SOURCE
-$(foreach d,common/store routerd frontd/routes logd/group,$(B)/tests/unit/$(d)/%.o): private TEST_FLAGS := -O1
+$(foreach d,common/store routerd frontd/topics/routes logd/group,$(B)/tests/unit/$(d)/%.o): private TEST_FLAGS := -O1
 $(B)/tests/unit/%.o $(B)/tests/system/%.o: private CFLAGS_ALL += $(TEST_FLAGS)
 
 define unit_rule
@@ -35,7 +35,7 @@ $(B)/tests/unit/$(1)/test: $(call objects,tests/unit/$(1)) $(TEST_LIB) $(call un
 	$(Q)$(LINK_TEST) -Wl,--allow-multiple-definition -o $$@ $$(filter %.o,$$^) $(call unit_own,$(1)) $(call stand_on,$(1)) -lcheck -lsubunit -lrt $(LIBS)
 endef
 $(foreach d,$(UNIT_DIRS:tests/unit/%=%),$(eval $(call unit_rule,$(d))))
-$(foreach d,responses routers switch,$(B)/tests/unit/frontd/$(d)/test): $(call objects,tests/unit/frontd/fakes)
+$(foreach d,responses routers switch,$(B)/tests/unit/frontd/topics/$(d)/test): $(call objects,tests/unit/frontd/fakes)
 
 $(B)/tests/lib/samples/samples: %: %.o $(TEST_LIB) $(call archive,common/base)
 	$(call say,link,$@)

@@ -1,4 +1,4 @@
-/* topic_spec: see the header. Must keep in step with frontd/kafka_admin/changes.c. */
+/* topic_spec: see the header. Must keep in step with frontd/kafka/admin/changes.c. */
 #include "adminctl/spec/topic_spec.h"
 
 #include "common/base/label.h"

@@ -1,5 +1,5 @@
 /* rosters: a table of CatalogRoster messages, as raftd and each frontd keep it. A roster has the
- * members of one Kafka group; frontd/kafka_groups/handover.h has the rules. */
+ * members of one Kafka group; frontd/kafka/groups/handover.h has the rules. */
 #ifndef COMMON_WIRE_ROSTERS_H
 #define COMMON_WIRE_ROSTERS_H
 

@@ -16,7 +16,7 @@
 #include "frontd/stream/channel.h"
 #include "frontd/stream/moves.h"
 #include "frontd/stream/to_logd.h"
-#include "frontd/switch/subscription.h"
+#include "frontd/topics/switch/subscription.h"
 #include "frontd/base/upstream.h"
 
 /* Answer an Ack or Extend, or repeat it at the next leader. Returns false if it has failed. */

@@ -14,7 +14,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
-#include "frontd/neighbours/neighbours.h"
+#include "frontd/topics/neighbours/neighbours.h"
 #include "frontd/rgp/gathering.h"
 #include "frontd/session/audit.h"
 

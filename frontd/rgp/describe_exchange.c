@@ -12,11 +12,11 @@
 #include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
-#include "frontd/routes/exchange.h"
+#include "frontd/topics/routes/exchange.h"
 #include "frontd/rgp/gathering.h"
-#include "frontd/neighbours/neighbours.h"
-#include "frontd/routers/routers.h"
-#include "frontd/routes/routes.h"
+#include "frontd/topics/neighbours/neighbours.h"
+#include "frontd/topics/routers/routers.h"
+#include "frontd/topics/routes/routes.h"
 #include "frontd/session/auth.h"
 
 enum { INFO_TIMEOUT_MS = 500, ALL_MAX = 32 };

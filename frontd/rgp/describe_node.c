@@ -17,8 +17,8 @@
 #include "common/wire/pb.h"
 
 #include "frontd/rgp/gathering.h"
-#include "frontd/neighbours/neighbours.h"
-#include "frontd/routers/routers.h"
+#include "frontd/topics/neighbours/neighbours.h"
+#include "frontd/topics/routers/routers.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/base/upstream.h"

@@ -5,7 +5,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
-#include "frontd/partitions/job.h"
+#include "frontd/stream/partitions/job.h"
 #include "frontd/rgp/frames.h"
 
 struct errand_job {

@@ -1,5 +1,5 @@
-/* errand: a job (frontd/partitions/job.h) for an administrative request. The client's rights and
- * the audit log apply to each of its frames, and the client gets one answer.
+/* errand: a job (frontd/stream/partitions/job.h) for an administrative request. The client's
+ * rights and the audit log apply to each of its frames, and the client gets one answer.
  *
  * An errand works in steps. A step asks, and names the next step, which runs when all answers are
  * there. The last step answers the client. */

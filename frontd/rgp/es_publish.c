@@ -19,12 +19,12 @@
 #include "common/wire/pb.h"
 
 #include "frontd/rgp/reply_rights.h"
-#include "frontd/routes/exchange.h"
+#include "frontd/topics/routes/exchange.h"
 #include "frontd/session/auth.h"
-#include "frontd/switch/inlet.h"
-#include "frontd/switch/messages.h"
-#include "frontd/routes/routes.h"
-#include "frontd/switch/switch.h"
+#include "frontd/topics/switch/inlet.h"
+#include "frontd/topics/switch/messages.h"
+#include "frontd/topics/routes/routes.h"
+#include "frontd/topics/switch/switch.h"
 
 enum {
     SCRATCH_KEPT_MAX = 256 << 10,

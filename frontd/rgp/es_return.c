@@ -12,15 +12,15 @@
 #include "common/wire/pb.h"
 
 #include "frontd/rgp/reply_rights.h"
-#include "frontd/routes/exchange.h"
+#include "frontd/topics/routes/exchange.h"
 #include "frontd/session/auth.h"
-#include "frontd/switch/inlet.h"
-#include "frontd/switch/messages.h"
-#include "frontd/responses/responses.h"
-#include "frontd/routes/routes.h"
-#include "frontd/switch/reroute.h"
-#include "frontd/switch/returnable.h"
-#include "frontd/switch/switch.h"
+#include "frontd/topics/switch/inlet.h"
+#include "frontd/topics/switch/messages.h"
+#include "frontd/topics/responses/responses.h"
+#include "frontd/topics/routes/routes.h"
+#include "frontd/topics/switch/reroute.h"
+#include "frontd/topics/switch/returnable.h"
+#include "frontd/topics/switch/switch.h"
 
 struct es_return {
     struct span exchange;

@@ -18,14 +18,14 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/stream/credit.h"
-#include "frontd/routes/exchange.h"
-#include "frontd/responses/reply_to.h"
+#include "frontd/topics/routes/exchange.h"
+#include "frontd/topics/responses/reply_to.h"
 #include "frontd/session/auth.h"
-#include "frontd/switch/screen.h"
-#include "frontd/switch/sieve.h"
-#include "frontd/switch/slow_subscriber.h"
-#include "frontd/switch/subscription.h"
-#include "frontd/switch/subscription_queue.h"
+#include "frontd/topics/switch/screen.h"
+#include "frontd/topics/switch/sieve.h"
+#include "frontd/topics/switch/slow_subscriber.h"
+#include "frontd/topics/switch/subscription.h"
+#include "frontd/topics/switch/subscription_queue.h"
 
 enum { MATCHERS_MAX = 64, CONSUMER_NAME_SIZE_MAX = 255 };
 

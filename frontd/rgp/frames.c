@@ -16,12 +16,12 @@
 #include "common/wire/scan.h"
 
 #include "frontd/base/answer.h"
-#include "frontd/partitions/partitions.h"
-#include "frontd/responses/responses.h"
+#include "frontd/stream/partitions/partitions.h"
+#include "frontd/topics/responses/responses.h"
 #include "frontd/rgp/admin.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/rgp/kinds.h"
-#include "frontd/routers/routers.h"
+#include "frontd/topics/routers/routers.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/rgp/list_marks.h"
@@ -34,9 +34,9 @@
 #include "frontd/stream/channel.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/stream/watchers.h"
-#include "frontd/switch/inlet.h"
-#include "frontd/switch/returnable.h"
-#include "frontd/switch/subscription.h"
+#include "frontd/topics/switch/inlet.h"
+#include "frontd/topics/switch/returnable.h"
+#include "frontd/topics/switch/subscription.h"
 
 /* One of the topics of a frame. */
 static struct span frame_topic(const struct frame_view *view)

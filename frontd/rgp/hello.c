@@ -23,7 +23,7 @@
 #include "frontd/stream/comeback.h"
 #include "frontd/stream/cut_off.h"
 #include "frontd/stream/to_logd.h"
-#include "frontd/switch/inlet.h"
+#include "frontd/topics/switch/inlet.h"
 
 enum { PROTOCOL_VERSION = 1, HEARTBEAT_MS_MIN = 100 };
 

@@ -6,9 +6,9 @@
 #include "common/wire/batch.h"
 #include "common/wire/es.h"
 
-#include "frontd/responses/reply_to.h"
-#include "frontd/responses/responses.h"
-#include "frontd/routers/routers.h"
+#include "frontd/topics/responses/reply_to.h"
+#include "frontd/topics/responses/responses.h"
+#include "frontd/topics/routers/routers.h"
 #include "frontd/session/auth.h"
 
 /* Like request_check in request.c. */

@@ -12,10 +12,10 @@
 #include "common/wire/pb.h"
 
 #include "frontd/session/auth.h"
-#include "frontd/switch/inlet.h"
-#include "frontd/responses/reply_to.h"
-#include "frontd/responses/asked.h"
-#include "frontd/switch/switch.h"
+#include "frontd/topics/switch/inlet.h"
+#include "frontd/topics/responses/reply_to.h"
+#include "frontd/topics/responses/asked.h"
+#include "frontd/topics/switch/switch.h"
 
 enum { REPLY_TO_FIELD_SIZE_MAX = 2 + REPLY_TO_SIZE_MAX };
 

@@ -13,7 +13,7 @@
 #include "frontd/session/readers.h"
 #include "frontd/stream/attach.h"
 #include "frontd/stream/watchers.h"
-#include "frontd/switch/subscription.h"
+#include "frontd/topics/switch/subscription.h"
 
 static bool keeps_namespace(const struct session *session)
 {

@@ -68,7 +68,7 @@ struct session {
     struct conn *conn;
     const struct outlet *outlet; /* the functions of the client's protocol */
     void *outlet_ud;             /* for these functions */
-    struct session_tap *tap;     /* belongs to frontd/partitions; usually NULL */
+    struct session_tap *tap;     /* belongs to frontd/stream/partitions; usually NULL */
     struct limits_address address;
     struct limits_use use;                /* of an HTTP request or a WebSocket */
     char address_text[ADDRESS_TEXT_SIZE]; /* "127.0.0.1:40312"; behind a proxy, of its client */

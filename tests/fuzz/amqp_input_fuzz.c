@@ -3,7 +3,7 @@
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
 
-#include "frontd/amqp/input.h"
+#include "frontd/amqp/core/input.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,8 +6,8 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "frontd/api/lines.h"
-#include "frontd/api/spec.h"
+#include "frontd/http/api/lines.h"
+#include "frontd/http/api/spec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

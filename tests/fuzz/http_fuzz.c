@@ -6,8 +6,8 @@
 #include "common/base/invariant.h"
 #include "common/show/position.h"
 
-#include "frontd/api/records.h"
-#include "frontd/web/private.h"
+#include "frontd/http/api/records.h"
+#include "frontd/http/web/private.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,11 +8,11 @@
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 
-#include "frontd/kafka/codec.h"
-#include "frontd/kafka/convert.h"
-#include "frontd/kafka/old_records.h"
-#include "frontd/kafka/records.h"
-#include "frontd/kafka_admin/long_list.h"
+#include "frontd/kafka/core/codec.h"
+#include "frontd/kafka/core/convert.h"
+#include "frontd/kafka/core/old_records.h"
+#include "frontd/kafka/core/records.h"
+#include "frontd/kafka/admin/long_list.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,7 +9,7 @@
 #include "common/wire/es.h"
 
 #include "frontd/gateway/gateway.h"
-#include "frontd/nats_wire/nats_wire.h"
+#include "frontd/nats/wire/nats_wire.h"
 
 enum { PAYLOAD_MAX = 1 << 16 };
 

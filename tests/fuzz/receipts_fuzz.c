@@ -2,8 +2,8 @@
  * accepted must be the same after writing and reading them. */
 #include "common/base/invariant.h"
 
-#include "frontd/api/commit.h"
-#include "frontd/api/receipts.h"
+#include "frontd/http/api/commit.h"
+#include "frontd/http/api/receipts.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,7 +5,7 @@
 #include "common/schedule/cron.h"
 #include "common/schedule/date.h"
 
-#include "frontd/kafka/timer_records.h"
+#include "frontd/kafka/core/timer_records.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 
-#include "frontd/api/websocket.h"
+#include "frontd/http/api/websocket.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -60,7 +60,7 @@ class Links:
 
 def requests(_: Node) -> set[str]:
     """The methods that name a queue or an exchange, and the monitor's routes."""
-    monitor = (HERE.parents[1] / "frontd/amqp_monitor/monitor.c").read_text()
+    monitor = (HERE.parents[1] / "frontd/amqp/monitor/monitor.c").read_text()
     names = re.findall(r"\bAMQP_((?:QUEUE|EXCHANGE|BASIC)_[A-Z]+) =",
                        (HERE.parents[1] / "common/gateways/amqp_method.h").read_text())
     names += re.findall(r'\{"[A-Z]+", "(/[^"]*)"', monitor)

@@ -16,7 +16,7 @@ MONITOR = "monitor:"  # begins the paths of NATS's monitoring port
 def requests(_: Node) -> set[str]:
     """The WebSocket of NATS and AMQP's monitor have the logins and rows of their protocols."""
     names = set()
-    others = {SOURCE / "frontd/nats/socket.c", SOURCE / "frontd/amqp_monitor/monitor.c"}
+    others = {SOURCE / "frontd/nats/core/socket.c", SOURCE / "frontd/amqp/monitor/monitor.c"}
     for file in set(SOURCE.glob("frontd/*/*.c")) - others:
         text, port = file.read_text(), MONITOR * (file.parent.name == "nats_monitor")
         for name, start in re.findall(r'#define (\w+) +"(/[^"]*)"', text):

@@ -31,9 +31,9 @@ class Links:
 
 
 def requests(_: Node) -> set[str]:
-    source = HERE.parents[1] / "frontd"
+    source = HERE.parents[1] / "frontd/nats"
     ops = re.findall(
-        r"enum nats_op \{(.*?)\}", (source / "nats_wire/nats_wire.h").read_text(), re.S
+        r"enum nats_op \{(.*?)\}", (source / "wire/nats_wire.h").read_text(), re.S
     )
     api = "".join(file.read_text() for file in source.glob("jetstream/*.c"))
     found = re.findall(r'(?:\{|take_prefix\(&rest, )"((?:API\.)[A-Z.]*[A-Z]|[A-Z]+(?=\."))', api)

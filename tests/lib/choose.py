@@ -99,8 +99,8 @@ def rooms_of(file: Path) -> set[Path]:
     if len(folder.parts) > 1 and folder.is_dir():
         return rooms | {folder}
     program = folder.parts[0]
-    rooms |= set(map(Path, re.findall(rf'#include "({program}/\w+)/', text)))
-    for source in Path(program).glob("*/*.c"):
+    rooms |= set(map(Path, re.findall(rf'#include "({program}/[\w/]+)/', text)))
+    for source in Path(program).glob("*/**/*.c"):
         if file.name.startswith((f"{source.stem}_", f"{source.parent.name}_")):
             rooms.add(source.parent)
     return rooms

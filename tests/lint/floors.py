@@ -13,6 +13,7 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 INCLUDE = re.compile(r'^ *# *include *"([^"]+)"', re.M)
+KEYWORDS = ("modules", "apart", "acyclic")
 Call = tuple[Path, str, list[Path]]  # a file, a name that it uses, and the files that define that
 
 
@@ -26,12 +27,13 @@ class Layers:
 
     def __init__(self, table: list[list[str]]) -> None:
         self.modules = {row[1]: row[2:] for row in table if row[0] == "modules"}
-        self.folders = {row[0]: row[1:] for row in table if row[0] not in ("modules", "acyclic")}
+        self.folders = {row[0]: row[1:] for row in table if row[0] not in KEYWORDS}
+        self.apart = [folder for row in table if row[0] == "apart" for folder in row[1:]]
         self.acyclic = [folder for row in table if row[0] == "acyclic" for folder in row[1:]]
 
     def split(self, folder: str) -> tuple[str, str]:
         """Split a folder into its name in the table and the name of its module, or ""."""
-        program, _, module = folder.rpartition("/")
+        program, _, module = folder.partition("/")
         return (program, module) if program in self.modules else (folder, "")
 
     def allow(self, file: Path, used: Path) -> bool:
@@ -40,6 +42,8 @@ class Layers:
         other, lower = self.split(str(used.parent))
         if program != other:
             return other in self.folders[program]
+        if sum(file.is_relative_to(f) != used.is_relative_to(f) for f in self.apart) == 2:
+            return False
         if module == lower or used.name == "railgun.h":
             return True
         order = ["", *self.modules[program]]

@@ -46,7 +46,7 @@ def problems_of(path: Path) -> list[str]:
 
 def main() -> int:
     """Print all problems."""
-    patterns = ["*.c", "frontd/dashboard/page/*.js", ":!tests", ":!bench", ":!examples"]
+    patterns = ["*.c", "frontd/http/dashboard/page/*.js", ":!tests", ":!bench", ":!examples"]
     names = sys.argv[1:] or subprocess.check_output(["git", "ls-files", *patterns], text=True).split()
     problems = [each for name in names if Path(name).exists() for each in problems_of(Path(name))]
     for problem in problems:

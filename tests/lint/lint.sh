@@ -115,12 +115,13 @@ if [ "${LINT_ONLY:-}" = changed ]; then
         [ -z "$(only '\.pyi?$')" ] || run ruff node $here/ruff.mjs $(only '\.pyi?$')
         [ -z "$(only '\.mjs$')" ] || run eslint eslint $(only '\.mjs$')
         [ -z "$(only '^sdk/js/')" ] || run sdk-js npm run --silent --prefix sdk/js lint
-        [ -z "$(only '^frontd/dashboard/page/')" ] || run tsc tsc -p frontd/dashboard/page
+        [ -z "$(only '^frontd/http/dashboard/page/')" ] || run tsc tsc -p frontd/http/dashboard/page
     }
 fi
 case ${LINT_ONLY:-all} in all | fast)
     run floors python3 $here/floors.py . "$build"
     refuses floors "may not use" python3 $here/floors.py $here/bad
+    refuses floors "amqp/core/borrows.h: includes" python3 $here/floors.py $here/bad
     refuses floors "low.c: calls high" bad_calls calls logd/base/low logd/stream/high
     refuses floors "call each other in a circle" bad_calls circle client/base/ping client/base/pong
     run fields fields_are_current < docs/reference/fields.md
@@ -176,7 +177,7 @@ case ${LINT_ONLY:-all} in all | fast)
         run javascript is_javascript $(chosen '*.js' | grep -v "^$here/bad/")
         refuses javascript SyntaxError is_javascript $here/bad/bad.js
     fi
-    run tsc with_javascript tsc -p frontd/dashboard/page
+    run tsc with_javascript tsc -p frontd/http/dashboard/page
     run sdk-js with_javascript npm run --silent --prefix sdk/js lint
     # shellcheck disable=SC2046 # a list of files
     run eslint with_javascript eslint $(git ls-files '*.mjs' | grep -Ev "^(sdk/js|$here/bad)/")

@@ -71,7 +71,7 @@ def undescribed(value: Any, schema: Any) -> set[str]:
 
 def routes_in_source() -> dict[tuple[str, str], set[str]]:
     routes: dict[tuple[str, str], set[str]] = {}
-    for path in Path("frontd").glob("*/*.c"):
+    for path in Path("frontd").rglob("*.c"):
         text = path.read_text("utf-8")
         for name, start in re.findall(r'#define (\w+) "(/v1/[^"]*)"', text):
             text = text.replace(f'{name} "', f'"{start}')

@@ -1,5 +1,5 @@
 /* The work queue over HTTP. Each request has a connection of its own. */
-/* @rooms frontd/api */
+/* @rooms frontd/http/api */
 #include "tests/lib/test.h"
 #include "tests/system/http/caller.h"
 #include "tests/system/lib/cluster.h"

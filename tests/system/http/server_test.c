@@ -1,6 +1,6 @@
 /* HTTP on the client port: the server, and the routes of streams. The clients are in http_cases.py,
  * and in openapi_check.py. */
-/* @rooms frontd/web frontd/api */
+/* @rooms frontd/http/web frontd/http/api */
 #include <stdio.h>
 #include <stdlib.h>
 

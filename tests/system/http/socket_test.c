@@ -1,5 +1,5 @@
 /* The client protocol over WebSocket, and tickets. */
-/* @rooms frontd/web */
+/* @rooms frontd/http/web */
 #include "tests/lib/test.h"
 #include "tests/system/http/caller.h"
 #include "tests/system/lib/ctl.h"

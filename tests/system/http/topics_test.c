@@ -1,5 +1,5 @@
 /* Topics and requests over HTTP. */
-/* @rooms frontd/api */
+/* @rooms frontd/http/api */
 #include "tests/lib/test.h"
 #include "tests/system/http/caller.h"
 #include "tests/system/lib/ctl.h"

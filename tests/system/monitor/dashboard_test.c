@@ -1,5 +1,5 @@
 /* The dashboard: the JSON of the monitoring port, the routes for operators, and the page. */
-/* @rooms frontd/dashboard */
+/* @rooms frontd/http/dashboard */
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/node.h"

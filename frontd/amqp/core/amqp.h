@@ -1,0 +1,9 @@
+/* amqp: the gateway for clients of RabbitMQ, which use AMQP 0-9-1. */
+#ifndef FRONTD_AMQP_CORE_AMQP_H
+#define FRONTD_AMQP_CORE_AMQP_H
+
+#include "frontd/gateway/ports.h"
+
+extern const struct gateway_module amqp_module;
+
+#endif

@@ -1,0 +1,19 @@
+/* commit: the body of a request that acknowledges messages and publishes outputs in one step. */
+#ifndef FRONTD_HTTP_API_COMMIT_H
+#define FRONTD_HTTP_API_COMMIT_H
+
+#include "common/base/buf.h"
+
+struct commit_counts {
+    size_t receipts;
+    size_t outputs;
+    size_t records;
+};
+
+/* Read {"receipts": [...], "outputs": [{"stream": S, "records": [...]}, ...]}, and append its parts
+ * to `txn` as the fields of a Txn. An output may have "timers" instead of "records". Returns NULL,
+ * or what is wrong; that text may be in `why`, which must be empty. */
+const char *commit_read(struct span body, struct buf *txn, struct buf *why,
+                        struct commit_counts *ret_counts);
+
+#endif

@@ -1,0 +1,701 @@
+/* publish: POST /v1/streams/S/records, and PUT and DELETE of a key, which store one record; also
+ * setting a timer. The body of a POST is one record, or JSON Lines. These are stored in
+ * batches, of which one is open at a time while the next one is filled. So the stored lines are
+ * always the first ones of the body. Must never count a line as stored before its PublishOk. */
+#include "frontd/http/api/records.h"
+
+#include <inttypes.h>
+#include <strings.h>
+
+#include "common/base/err.h"
+#include "common/base/json.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "common/show/record_json.h"
+#include "common/show/timers.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+
+#include "frontd/http/api/lines.h"
+#include "frontd/http/api/timers.h"
+#include "frontd/stream/partitions/partitions.h"
+#include "frontd/session/quotas.h"
+
+enum {
+    BATCH_BYTES = 1 << 20,
+    LINGER_MS = 20,      /* of a body without a length: how long lines wait for more */
+    ESCAPED_SIZE = 6,    /* \u0000 for a byte */
+    LINE_MORE = 4 << 10, /* names of fields, and spaces */
+};
+
+struct publish {
+    struct web_call *call;
+    struct span id;
+    struct span key;
+    struct buf headers;
+    uint64_t expected;  /* the offset of the next record; 0: any */
+    struct buf message; /* the Publish that is being filled, without its last fields */
+    struct wheel_timer timer;
+    bool is_of_topic; /* with several partitions */
+
+    /* PUT and DELETE of a key */
+    bool has_condition;
+    uint64_t key_offset;
+    bool reads_first;  /* the condition is no single offset: look at the key, and expect that */
+    struct buf record; /* kept until then */
+
+    /* a timer */
+    bool sets_timer;
+    struct span timer_name;
+    struct when when;
+    struct batch_record run; /* only its TTL */
+
+    /* JSON Lines */
+    bool has_length;
+    bool is_due;  /* the batch has waited long enough */
+    bool is_open; /* a batch waits for its answer */
+    bool is_answered;
+    struct api_lines lines;
+    struct uuid stream_id; /* of the stream that got the first batch */
+    struct buf scratch;
+    struct buf next;         /* a record that did not fit into the batch */
+    struct buf numbers;      /* uint64_t: the line of each record in `message` */
+    struct buf open_numbers; /* the same for the open batch */
+    uint64_t sent_lines;
+    uint64_t stored_lines;
+    uint64_t records;
+    uint64_t duplicates;
+    uint64_t first_offset;
+    uint64_t last_offset;
+};
+
+/* --- the request --- */
+
+bool api_is_json_lines(const struct web_call *call)
+{
+    static const char *const types[] = {WEB_JSON_LINES, "application/ndjson", "application/jsonl",
+                                        "application/jsonlines", "application/x-jsonlines"};
+    const char *type = web_header(call, "Content-Type");
+    size_t size = type != NULL ? strcspn(type, "; ") : 0;
+    for (size_t i = 0; size != 0 && i < sizeof(types) / sizeof(types[0]); i++) {
+        if (strlen(types[i]) == size && strncasecmp(type, types[i], size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t api_batch_bytes(const struct web_call *call, uint64_t bytes_max)
+{
+    uint64_t rate = quotas_publish_rate(call->session);
+    return rate != 0 ? min_u64(rate, bytes_max) : bytes_max;
+}
+
+bool api_key_and_headers(struct web_call *call, struct span *ret_key, struct buf *headers)
+{
+    static const char prefix[] = "Railgun-Header-";
+    const char *key = web_param(call, "key");
+    const char *name = NULL;
+    const char *value = NULL;
+    key = key != NULL ? key : web_header(call, "Railgun-Key");
+    *ret_key = key != NULL ? span_of(key) : (struct span){0};
+    for (size_t at = 0; web_next_header(call, &at, &name, &value);) {
+        if ((name[0] | ' ') != 'r' || strncasecmp(name, prefix, strlen(prefix)) != 0) {
+            continue;
+        }
+        if (name[strlen(prefix)] == 0) {
+            web_fail(call, ERR_BAD_REQUEST, "Railgun-Header- must be followed by a name");
+            return false;
+        }
+        batch_header_append(headers, span_of(name + strlen(prefix)), span_of(value));
+    }
+    return true;
+}
+
+/* Returns false after web_fail. */
+static bool read_conditions(struct publish *self)
+{
+    const char *id = web_header(self->call, "Idempotency-Key");
+    const char *expected = web_header(self->call, "Railgun-Expected-Offset");
+    self->id = id != NULL ? span_of(id) : (struct span){0};
+    if (self->id.size >= 2 && id[0] == '"' && id[self->id.size - 1] == '"') {
+        self->id = span_make(id + 1, self->id.size - 2);
+    }
+    if (id != NULL && self->id.size == 0) {
+        web_fail(self->call, ERR_BAD_REQUEST, "Idempotency-Key is empty");
+        return false;
+    }
+    if (expected != NULL &&
+        (str_to_u64(span_of(expected), &self->expected) != 0 || self->expected == 0)) {
+        web_fail(self->call, ERR_BAD_REQUEST, "Railgun-Expected-Offset must be a number from 1 on");
+        return false;
+    }
+    return true;
+}
+
+/* Returns false after web_fail. */
+static bool read_ttl(struct publish *self)
+{
+    const char *text = web_header(self->call, "Railgun-TTL");
+    struct batch_record extras = {.has_ttl_ms = text != NULL};
+    if (text != NULL && (str_to_duration_ms(span_of(text), &extras.ttl_ms) != 0 ||
+                         (extras.ttl_ms != 0 && text[strspn(text, "0123456789")] == 0))) {
+        web_fail(self->call, ERR_BAD_REQUEST,
+                 "Railgun-TTL must be a time with its unit, such as 30s; or 0");
+        return false;
+    }
+    extras.replaces = extras.ttl_ms != 0; /* or an older value would come back */
+    if (self->sets_timer) {
+        self->run = extras;
+    } else {
+        batch_extras_append(&self->headers, &extras);
+    }
+    return true;
+}
+
+/* Returns false after web_fail. */
+static bool read_priority(struct publish *self)
+{
+    const char *text = web_header(self->call, "Railgun-Priority");
+    uint64_t number = 0;
+    if (text != NULL && (str_to_u64(span_of(text), &number) != 0 || number > UINT8_MAX)) {
+        web_fail(self->call, ERR_BAD_REQUEST, "Railgun-Priority must be a number from 0 to 255");
+        return false;
+    }
+    batch_extras_append(&self->headers, &(struct batch_record){.priority = (uint8_t) number});
+    return true;
+}
+
+/* Refuse the headers that belong to the other kind of route. Returns false after web_fail. */
+static bool check_route(const struct publish *self)
+{
+    struct web_call *call = self->call;
+    if (self->sets_timer && self->expected != 0) {
+        web_fail(call, ERR_BAD_REQUEST, "Railgun-Expected-Offset does not work with timers");
+        return false;
+    }
+    if (!self->sets_timer && api_timer_is_meant(call)) {
+        web_fail(call, ERR_BAD_REQUEST,
+                 "this request cannot wait for a timer: use POST /v1/streams/STREAM/timers");
+        return false;
+    }
+    return true;
+}
+
+/* Complete the Publish, whose batch is in `message`, and send it. */
+static void send_batch(struct publish *self)
+{
+    struct web_call *call = self->call;
+    struct buf *out = &self->message;
+    uint8_t head[PB_TAG_SIZE_MAX + PB_LENGTH_SIZE_MAX];
+    const uint8_t *end = pb_put_varint(pb_put_tag(head, PUBLISH__BATCH, PB_BYTES), out->size);
+    struct span name = span_of(web_param(call, "stream"));
+    const char *fence = web_header(call, "Railgun-Fence");
+    VIEW_WRITE(out, publish, WITH(stream, name), .whole_topic = true);
+    self->is_of_topic = api_names_topic(call);
+    if (self->is_of_topic && self->is_open) { /* the lines may be for several partitions */
+        pb_append_varint(out, PUBLISH__ATOMIC, 0);
+    }
+    if (self->expected != 0) {
+        VIEW_WRITE(out, publish, WITH_MESSAGE(expect, expect, WITH(next_offset, self->expected)));
+    } else if (self->has_condition) {
+        VIEW_WRITE(out, publish, WITH_MESSAGE(expect, expect, WITH(key_offset, self->key_offset)));
+    }
+    if (fence != NULL) {
+        pb_append_bytes(out, PUBLISH__FENCE, span_of(fence));
+    }
+    if (!uuid_is_nil(&self->stream_id)) {
+        pb_append_bytes(out, PUBLISH__STREAM_ID, uuid_span(&self->stream_id));
+    }
+    web_ask_parts(call, 0, BODY(PUBLISH), span_make(head, (size_t) (end - head)), buf_span(out));
+    buf_reset(out);
+}
+
+static void publish_end(struct web_call *call)
+{
+    struct publish *self = call->ud;
+    wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
+    api_lines_release(&self->lines);
+    buf_release(&self->headers);
+    buf_release(&self->message);
+    buf_release(&self->record);
+    buf_release(&self->scratch);
+    buf_release(&self->next);
+    buf_release(&self->numbers);
+    buf_release(&self->open_numbers);
+}
+
+/* --- one record --- */
+
+/* curl and other clients call every body a form, unless they are told otherwise. */
+static bool is_false_form(const char *type, struct span body)
+{
+    bool has_field = false;
+    if (strcasecmp(type, "application/x-www-form-urlencoded") != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < body.size; i++) {
+        if (body.data[i] <= ' ' || body.data[i] > '~' || strchr("\"<{", body.data[i]) != NULL) {
+            return true;
+        }
+        has_field = has_field || body.data[i] == '=';
+    }
+    return !has_field;
+}
+
+/* These headers of the request are about the record, unless Railgun-Header-NAME replaces them. */
+static void keep_headers(struct publish *self, struct span body)
+{
+    static const char *const names[] = {"Railgun-Header-content-type", "Railgun-Header-traceparent",
+                                        "Railgun-Header-tracestate"};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        const char *name = names[i] + strlen("Railgun-Header-");
+        const char *value = web_header(self->call, name);
+        if (value != NULL && !is_false_form(value, body) &&
+            web_header(self->call, names[i]) == NULL) {
+            batch_header_append(&self->headers, span_of(name), span_of(value));
+        }
+    }
+}
+
+static bool message_fits(const struct publish *self)
+{
+    const struct catalog_stream *stream = api_stream_of(self->call);
+    uint64_t most = stream != NULL ? stream_spec_view(stream->spec).record_max_bytes : 0;
+    struct batch_limits limits = batch_limits_default();
+    struct batch_summary summary;
+    uint32_t wrong = 0;
+    limits.batch_bytes_max = self->call->frontd->settings->batch_bytes_max;
+    limits.record_bytes_max =
+        min_u64(self->call->frontd->settings->record_bytes_max, most != 0 ? most : UINT64_MAX);
+    return batch_check(buf_span(&self->message), &limits, &summary, &wrong) == 0;
+}
+
+static void one_body(struct web_call *call, struct span body)
+{
+    struct publish *self = call->ud;
+    size_t given = self->headers.size;
+    keep_headers(self, body);
+    batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
+    if (self->headers.size != given && !message_fits(self)) { /* clients send them unasked */
+        self->headers.size = given;
+        buf_reset(&self->message);
+        batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
+    }
+    if (self->reads_first) {
+        self->record = self->message;
+        self->message = (struct buf){0};
+        api_ask_key(call);
+    } else {
+        send_batch(self);
+    }
+}
+
+static void one_answer(struct web_call *call, const struct gateway_answer *answer)
+{
+    struct publish *self = call->ud;
+    struct buf *out = &self->message;
+    if (answer->type != BODY(PUBLISH_OK)) {
+        return;
+    }
+    struct publish_ok_view ok = publish_ok_view(answer->body);
+    VIEW_EACH (record_result, original, ok.exceptions) {
+        ok.base_offset = original.has_offset ? original.offset : ok.base_offset;
+        ok.ts_us = original.has_ts_us ? original.ts_us : ok.ts_us;
+    }
+    record_json_begin(out, ok.base_offset, ok.ts_us);
+    buf_append_text(out, ok.exceptions.count != 0 ? "\"duplicate\": true}\n"
+                                                  : "\"duplicate\": false}\n");
+    if (self->is_of_topic) {
+        api_add_partition(out, ok.partition);
+    }
+    web_respond(call, 200, WEB_JSON, buf_span(out));
+}
+
+static void timer_body(struct web_call *call, struct span body)
+{
+    struct publish *self = call->ud;
+    struct batch_record run = self->run;
+    run.payload = body;
+    run.id = self->id;
+    run.key = self->key;
+    keep_headers(self, body);
+    timer_of_run(&self->record, self->timer_name, &self->when, &run, buf_span(&self->headers));
+    web_ask(call, 0, BODY(TIMERS),
+            VIEW_WRITE(&self->message, timers, WITH(stream, span_of(web_param(call, "stream"))),
+                       WITH(op, RAILGUN__TIMERS__OP__SET), WITH(batch, buf_span(&self->record))));
+}
+
+/* --- JSON Lines --- */
+
+/* Put the record of the next line into `next`. Returns false if there is none, or it is refused. */
+static bool read_line(struct publish *self)
+{
+    const struct settings *settings = self->call->frontd->settings;
+    struct record_json_header headers[RECORD_JSON_HEADERS_MAX];
+    struct record_json record;
+    if (!api_lines_record(&self->lines, settings->record_bytes_max * ESCAPED_SIZE + LINE_MORE,
+                          "limits.record", headers, &record)) {
+        return false;
+    }
+    buf_set(&self->scratch, buf_span(&self->headers));
+    for (size_t i = 0; i < record.header_count; i++) {
+        batch_header_append(&self->scratch, headers[i].name, headers[i].value);
+    }
+    batch_extras_append(&self->scratch, &record.extras);
+    size_t header_bytes = self->scratch.size;
+    if (record.id.size == 0 && self->id.size != 0) {
+        buf_append(&self->scratch, self->id);
+        buf_append_byte(&self->scratch, ':');
+        json_unsigned(&self->scratch, self->lines.number);
+        record.id = span_make(self->scratch.data + header_bytes, self->scratch.size - header_bytes);
+    }
+    batch_append(&self->next, record.payload, record.id,
+                 record.key.size != 0 ? record.key : self->key,
+                 span_make(self->scratch.data, header_bytes));
+    if (self->next.size > settings->record_bytes_max + PB_TAG_SIZE_MAX + PB_LENGTH_SIZE_MAX) {
+        api_lines_refuse(&self->lines, ERR_TOO_LARGE, "it is larger than limits.record");
+    }
+    return self->lines.error == 0;
+}
+
+/* Add lines to the batch. Returns true if it is full. */
+static bool fill_batch(struct publish *self)
+{
+    const struct settings *settings = self->call->frontd->settings;
+    uint64_t bytes_max =
+        api_batch_bytes(self->call, min_u64(BATCH_BYTES, settings->batch_bytes_max));
+    while (self->lines.error == 0 && (self->next.size != 0 || read_line(self))) {
+        if (self->message.size != 0 &&
+            (self->message.size + self->next.size > bytes_max ||
+             self->numbers.size / sizeof(uint64_t) >= settings->batch_records_max)) {
+            return true;
+        }
+        buf_append(&self->message, buf_span(&self->next));
+        buf_append(&self->numbers, span_make(&self->lines.number, sizeof(uint64_t)));
+        buf_reset(&self->next);
+    }
+    return false;
+}
+
+static void send_lines(struct publish *self)
+{
+    struct buf numbers = self->open_numbers;
+    self->open_numbers = self->numbers;
+    self->numbers = numbers;
+    buf_reset(&self->numbers);
+    self->sent_lines = self->lines.number - (self->next.size != 0);
+    self->is_open = true;
+    self->is_due = false;
+    send_batch(self);
+}
+
+static void add_counts(const struct publish *self, struct buf *out)
+{
+    buf_printf(out, "\"stored\": %" PRIu64 ", \"records\": %" PRIu64 ", \"duplicates\": %" PRIu64,
+               self->stored_lines, self->records, self->duplicates);
+}
+
+static void respond_lines(struct publish *self)
+{
+    struct buf *out = &self->message;
+    self->stored_lines = self->lines.number;
+    buf_append_byte(out, '{');
+    add_counts(self, out);
+    if (self->records != 0 && !self->is_of_topic) {
+        buf_printf(out, ", \"first_offset\": %" PRIu64 ", \"last_offset\": %" PRIu64,
+                   self->first_offset, self->last_offset);
+    }
+    if (self->lines.ignored.size != 0) {
+        buf_printf(out, ", \"ignored\": %s", buf_text(&self->lines.ignored));
+    }
+    buf_append_text(out, "}\n");
+    web_respond(self->call, 200, WEB_JSON, buf_span(out));
+}
+
+/* A body without records changes nothing, but a wrong name is still an error. */
+static void check_stream(struct publish *self)
+{
+    struct buf *out = &self->message;
+    VIEW_WRITE(out, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+               WITH(name, span_of(web_param(self->call, "stream"))));
+    web_ask(self->call, 0, BODY(DESCRIBE), buf_span(out));
+    buf_reset(out);
+    self->is_open = true;
+}
+
+static void lines_go_on(struct publish *self)
+{
+    struct web_call *call = self->call;
+    bool is_full = fill_batch(self);
+    if (!self->is_open && self->lines.error == 0 && self->message.size != 0 &&
+        (is_full || self->lines.is_ended || self->is_due)) {
+        send_lines(self);
+        is_full = fill_batch(self);
+    }
+    web_pause_body(call, is_full || self->lines.error != 0);
+    if (!self->is_open && self->lines.error != 0) {
+        web_fail(call, self->lines.error, buf_text(&self->lines.problem));
+    } else if (!self->is_open && self->lines.is_ended) {
+        (self->is_answered ? respond_lines : check_stream)(self);
+    } else if (!self->has_length && self->message.size != 0 && !self->is_due &&
+               !wheel_timer_is_running(&self->timer)) {
+        loop_timer_start(call->frontd->loop, &self->timer, LINGER_MS);
+    }
+    (void) web_keep_body(call, self->lines.text.capacity + self->message.capacity +
+                                   self->next.capacity); /* if it fails, the call has ended */
+}
+
+static void lines_linger(struct wheel_timer *timer, void *ud)
+{
+    struct publish *self = ud;
+    (void) timer;
+    self->is_due = true;
+    if (!web_has_begun(self->call)) {
+        lines_go_on(self);
+    }
+}
+
+static void lines_body(struct web_call *call, struct span piece)
+{
+    struct publish *self = call->ud;
+    api_lines_add(&self->lines, piece);
+    lines_go_on(self);
+}
+
+static void count_stored(struct publish *self, struct publish_ok_view ok)
+{
+    uint64_t base = ok.base_offset;
+    uint64_t count = ok.count;
+    uint64_t next = count != 0 ? base + count : 0;
+    VIEW_EACH (record_result, duplicate, ok.exceptions) {
+        self->duplicates++;
+        next = max_u64(next, duplicate.offset + 1);
+    }
+    if (count != 0) {
+        self->first_offset = self->records == 0 ? base : self->first_offset;
+        self->last_offset = base + count - 1;
+        self->records += count;
+    }
+    self->expected = self->expected != 0 ? max_u64(self->expected, next) : 0;
+    self->stored_lines = self->sent_lines;
+}
+
+/* Later batches must not go to another stream of this name. */
+static void pin_stream(struct publish *self)
+{
+    const struct catalog_stream *stream = api_stream_of(self->call);
+    if (stream != NULL && uuid_is_nil(&self->stream_id)) {
+        self->stream_id = stream->id;
+    }
+}
+
+/* In a topic, some lines of a batch may be stored, and others not. Returns false after web_fail. */
+static bool check_all_stored(struct publish *self, struct publish_ok_view ok)
+{
+    VIEW_EACH (record_result, result, ok.exceptions) {
+        if (-(int) result.code != ERR_DUPLICATE) {
+            LOCAL_BUF(detail);
+            if (result.record < self->open_numbers.size / sizeof(uint64_t)) {
+                memcpy(&self->lines.bad_line,
+                       self->open_numbers.data + result.record * sizeof(uint64_t),
+                       sizeof(uint64_t));
+            }
+            buf_printf(&detail, "other lines of its batch may be stored. As to this line: %s ",
+                       err_text(-(int) result.code));
+            buf_append(&detail, result.detail);
+            web_fail(self->call, -(int) result.code, buf_text(&detail));
+            return false;
+        }
+    }
+    return true;
+}
+
+static void lines_answer(struct web_call *call, const struct gateway_answer *answer)
+{
+    struct publish *self = call->ud;
+    if (answer->type == BODY(PUBLISH_OK)) {
+        if (!check_all_stored(self, publish_ok_view(answer->body))) {
+            return;
+        }
+        count_stored(self, publish_ok_view(answer->body));
+        pin_stream(self);
+    }
+    if (answer->corr != 0) {
+        self->is_open = false;
+        self->is_answered = true;
+        lines_go_on(self);
+    }
+}
+
+static void lines_error(struct web_call *call, const struct gateway_answer *answer)
+{
+    struct publish *self = call->ud;
+    struct error_view refusal = error_view(answer->body);
+    uint64_t record = refusal.has_record ? refusal.record : UINT64_MAX;
+    if (answer->corr != 0 && answer->error != ERR_TIMEOUT) {
+        self->sent_lines = self->stored_lines; /* the batch is not stored */
+    }
+    self->lines.bad_line = 0;
+    if (record < self->open_numbers.size / sizeof(uint64_t)) {
+        memcpy(&self->lines.bad_line, self->open_numbers.data + record * sizeof(uint64_t),
+               sizeof(uint64_t));
+    }
+    LOCAL_BUF(error);
+    buf_append(&error, answer->body);
+    if (self->stored_lines != 0) { /* the detail may say that nothing was stored */
+        struct span detail = answer->detail;
+        const struct err_info *info = err_find(answer->error);
+        size_t begin = pb_begin(&error, ERROR__DETAIL); /* the last one counts */
+        buf_printf(&error, "the first %" PRIu64 " lines are stored. As to the next batch: ",
+                   self->stored_lines);
+        buf_append(&error, detail.size != 0 || info == NULL ? detail : span_of(info->meaning));
+        pb_end(&error, begin);
+    }
+    web_fail_with(call, buf_span(&error));
+}
+
+static void lines_problem(struct web_call *call, struct buf *out)
+{
+    const struct publish *self = call->ud;
+    buf_append_byte(out, ',');
+    add_counts(self, out);
+    buf_printf(out, ", \"unknown\": %" PRIu64, self->sent_lines - self->stored_lines);
+    if (self->lines.bad_line != 0) {
+        buf_printf(out, ", \"line\": %" PRIu64, self->lines.bad_line);
+    }
+}
+
+/* Returns NULL after web_fail. */
+static struct publish *publish_new(struct web_call *call, const struct web_events *events)
+{
+    struct publish *self = web_use_state(call, events, sizeof(*self));
+    self->call = call;
+    self->sets_timer = events->on_body == timer_body;
+    wheel_timer_init(&self->timer, lines_linger, self);
+    bool is_good = read_priority(self) && read_conditions(self) &&
+                   api_key_and_headers(call, &self->key, &self->headers) && read_ttl(self) &&
+                   check_route(self);
+    return is_good ? self : NULL;
+}
+
+static void set_timer(struct web_call *call)
+{
+    static const struct web_events events = {
+        .on_body = timer_body, .on_answer = api_timer_respond, .on_end = publish_end};
+    struct publish *self = publish_new(call, &events);
+    if (self != NULL && api_timer_read(call, &self->timer_name, &self->when)) {
+        web_collect_body(call, call->frontd->settings->record_bytes_max, "limits.record");
+    }
+}
+
+static void publish(struct web_call *call)
+{
+    static const struct web_events one = {
+        .on_body = one_body, .on_answer = one_answer, .on_end = publish_end};
+    static const struct web_events lines = {
+        .on_body = lines_body,
+        .on_answer = lines_answer,
+        .on_error = lines_error,
+        .on_problem = lines_problem,
+        .on_end = publish_end,
+    };
+    struct publish *self = publish_new(call, api_is_json_lines(call) ? &lines : &one);
+    if (self == NULL) {
+        return;
+    }
+    if (call->events == &one) {
+        web_collect_body(call, call->frontd->settings->record_bytes_max, "limits.record");
+    } else {
+        self->has_length = web_header(call, "Content-Length") != NULL;
+        pin_stream(self);
+    }
+}
+
+/* --- keys --- */
+
+static void key_answer(struct web_call *call, const struct gateway_answer *answer)
+{
+    struct publish *self = call->ud;
+    struct api_tag tag;
+    struct batch_record record;
+    if (answer->type == BODY(PUBLISH_OK)) {
+        struct publish_ok_view ok = publish_ok_view(answer->body);
+        VIEW_EACH (record_result, original, ok.exceptions) {
+            ok.base_offset = original.offset;
+        }
+        pin_stream(self);
+        api_add_etag(
+            call, &(struct api_tag){self->stream_id, position_make(ok.partition, ok.base_offset)});
+        one_answer(call, answer);
+    } else if (answer->type == BODY(READ_OK) && api_key_of_answer(call, answer, &tag, &record) &&
+               api_conditions_hold(call, &tag, false)) {
+        self->stream_id = tag.stream_id;
+        self->key_offset = tag.offset;
+        buf_append(&self->message, buf_span(&self->record));
+        send_batch(self);
+    }
+}
+
+static void key_error(struct web_call *call, const struct gateway_answer *answer)
+{
+    const struct publish *self = call->ud;
+    if (answer->error == ERR_WRONG_OFFSET && self->reads_first) {
+        api_ask_key(call); /* it has changed since the look */
+    } else if (answer->error == ERR_STREAM_CHANGED && web_header(call, "If-Match") != NULL) {
+        web_fail_as(call, 412, answer->error, "If-Match: the tag belongs to another stream");
+    } else {
+        web_fail_with(call, answer->body);
+    }
+}
+
+static struct publish *key_begin(struct web_call *call)
+{
+    static const struct web_events events = {
+        .on_body = one_body, .on_answer = key_answer, .on_error = key_error, .on_end = publish_end};
+    const char *wanted = web_header(call, "If-Match");
+    const char *unwanted = web_header(call, "If-None-Match");
+    struct publish *self = publish_new(call, &events);
+    struct api_tag tag;
+    if (self == NULL) {
+        return NULL;
+    }
+    self->has_condition = wanted != NULL || unwanted != NULL;
+    if (wanted != NULL && unwanted == NULL && api_tag_parse(span_of(wanted), &tag)) {
+        self->stream_id = tag.stream_id;
+        self->key_offset = tag.offset;
+    } else {
+        self->reads_first = wanted != NULL || (unwanted != NULL && strcmp(unwanted, "*") != 0);
+        pin_stream(self);
+    }
+    return self;
+}
+
+static void put_key(struct web_call *call)
+{
+    if (key_begin(call) != NULL) {
+        web_collect_body(call, call->frontd->settings->record_bytes_max, "limits.record");
+    }
+}
+
+static void delete_key(struct web_call *call)
+{
+    struct publish *self = key_begin(call);
+    if (self != NULL) {
+        batch_extras_append(&self->headers, &(struct batch_record){.is_null = true});
+        one_body(call, span_of(""));
+    }
+}
+
+static const struct web_route routes[] = {
+    {"PUT", "/v1/streams/{stream}/keys/{key}", put_key, NULL, WEB_BODY_IN_PIECES | WEB_TAGS},
+    {"DELETE", "/v1/streams/{stream}/keys/{key}", delete_key, NULL, WEB_TAGS},
+    {"POST", "/v1/streams/{stream}/records", publish, "key", WEB_BODY_IN_PIECES},
+    {"POST", "/v1/streams/{stream}/timers", set_timer, "key", WEB_BODY_IN_PIECES},
+    {"PUT", "/v1/streams/{stream}/timers/{timer}", set_timer, "key", WEB_BODY_IN_PIECES},
+    {0},
+};
+
+const struct web_part api_publish = {.routes = routes}; /* see api_read and api_timers */

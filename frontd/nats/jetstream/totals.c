@@ -1,0 +1,139 @@
+/* totals: a stream's num_subjects. Only a table knows it. For other streams logd counts, and a
+ * request waits for that only a while. Owns the last results, which serve if it takes longer. Must
+ * never let polling clients keep logd busy with a large stream. */
+#include "frontd/nats/jetstream/private.h"
+
+#include "common/base/minmax.h"
+
+enum {
+    SLOTS = 4096,
+    WAIT_MS = 1000,   /* Java's client waits for 2 s */
+    COUNT_MS = 10000, /* a count goes on after the request, for later ones */
+    SMALL_RECORDS = 10000,
+    SMALL_BYTES = 64 << 20,
+    BYTES_MAX = 1 << 30,  /* logd may have to read all of it, even from the object store */
+    PAGES_MAX = 8,        /* each takes a turn of logd; very many subjects need more, */
+    GIVEN_UP_MS = 600000, /* and are then left alone */
+    /* A stream that is not small rests so many times as long as it was counted, */
+    REST_FACTOR = 50,
+    OWED_MS_MAX = 2 * REST_FACTOR * WAIT_MS, /* but may owe so much rest */
+};
+
+struct jet_totals {
+    struct total {
+        uint64_t log_group;
+        uint64_t subjects; /* 0: not known */
+        uint64_t state;    /* of the stream when that count began */
+        uint64_t rested_ms;
+        uint64_t next_ms; /* no count begins before: one may be running, or was given up */
+    } slots[SLOTS];
+};
+
+/* The state of a request that wants the number. */
+struct waiter {
+    uint64_t subjects; /* 0: not known */
+};
+
+static const struct jet_job waiter_job = {sizeof(struct waiter), NULL};
+
+/* The state of the call that counts. It may outlast the request. */
+struct counter {
+    struct span info; /* the StreamInfo at its start */
+    uint64_t began_ms;
+    uint64_t pause_corr; /* of the request */
+};
+
+static const struct jet_job counter_job = {sizeof(struct counter), NULL};
+
+struct jet_totals *jet_totals_new(struct owner *owner)
+{
+    return OWNER_NEW(owner, struct jet_totals);
+}
+
+static struct total *total_of(const struct jet *jet, const struct stream_info_view *info)
+{
+    struct total *self = &jet->shared->totals->slots[info->log_group % SLOTS];
+    if (self->log_group != info->log_group) {
+        *self = (struct total){.log_group = info->log_group};
+    }
+    return self;
+}
+
+static uint64_t state_of(const struct stream_info_view *info)
+{
+    const uint64_t parts[] = {info->next_offset, info->stable_offset, info->records};
+    return hash_bytes(span_make(parts, sizeof(parts)), 0);
+}
+
+static bool is_small(const struct stream_info_view *info)
+{
+    return info->records <= SMALL_RECORDS && info->bytes <= SMALL_BYTES;
+}
+
+static void counted(struct jet_call *counter, const struct gateway_answer *answer)
+{
+    const struct counter *count = jet_state(counter, &counter_job);
+    struct jet *jet = counter->jet;
+    struct stream_info_view info = stream_info_view(count->info);
+    struct total *self = total_of(jet, &info);
+    const struct gateway_frame *pause = hash64_get(jet->client->asked, count->pause_corr);
+    if (!is_small(&info)) {
+        uint64_t took_ms = loop_now_ms(jet->frontd->loop) - count->began_ms;
+        self->next_ms = 0;
+        self->rested_ms += REST_FACTOR * took_ms;
+        self->rested_ms -= min_u64(self->rested_ms, (uint64_t) REST_FACTOR * WAIT_MS);
+    }
+    if (answer->error == 0 && read_ok_view(answer->body).next_offset < counter->scan.end) {
+        self->subjects = 0;
+        self->next_ms = loop_now_ms(jet->frontd->loop) + GIVEN_UP_MS;
+    } else if (answer->error == 0) {
+        self->subjects = counter->scan.count;
+        self->state = state_of(&info);
+    }
+    if (pause != NULL) {
+        struct jet_call *call = (struct jet_call *) pause->call;
+        struct waiter *waiter = jet_state(call, &waiter_job);
+        waiter->subjects = min_u64(self->subjects, info.records);
+        gateway_pause_cut(&call->inner);
+    }
+}
+
+static bool is_due(const struct total *self, const struct stream_info_view *info, uint64_t now_ms)
+{
+    return !info->has_keys && info->records != 0 && info->bytes <= BYTES_MAX &&
+           self->state != state_of(info) &&
+           (is_small(info) || (self->next_ms <= now_ms && self->rested_ms <= now_ms + OWED_MS_MAX));
+}
+
+void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn *done)
+{
+    struct waiter *waiter = jet_state(call, &waiter_job);
+    struct stream_info_view info = stream_info_view(stream_info);
+    struct total *self = total_of(call->jet, &info);
+    uint64_t now_ms = loop_now_ms(call->jet->frontd->loop);
+    uint64_t last = info.bytes <= BYTES_MAX ? min_u64(self->subjects, info.records) : 0;
+    call->counts_until_ms = call->counts_until_ms != 0 ? call->counts_until_ms : now_ms + WAIT_MS;
+    waiter->subjects = info.has_keys ? info.keys : last;
+    if (!is_due(self, &info, now_ms) || now_ms >= call->counts_until_ms ||
+        !jet_has_level(call->jet, CLUSTER_LEVEL_FIVE)) {
+        done(call, &(struct gateway_answer){0});
+        return;
+    }
+    if (!is_small(&info)) { /* estimates, which stay if the client leaves before the end */
+        self->next_ms = now_ms + COUNT_MS;
+        self->rested_ms = max_u64(self->rested_ms, now_ms) + (uint64_t) REST_FACTOR * WAIT_MS;
+    }
+    struct jet_call *counter = jet_call_new(call->jet, span_of(""));
+    jet_pause(call, call->counts_until_ms - now_ms, done);
+    buf_append(&counter->stream, buf_span(&call->stream));
+    struct counter *count = jet_state(counter, &counter_job);
+    *count = (struct counter){jet_keep(counter, stream_info), now_ms, call->inner.pause.corr};
+    JET_SCAN(counter, counted, .is_last_per_key = true, .only_counts = true, .needs_no_right = true,
+             .pages_max = is_small(&info) ? 0 : PAGES_MAX, .until_ms = now_ms + COUNT_MS);
+}
+
+uint64_t jet_total_found(struct jet_call *call)
+{
+    const struct waiter *waiter = jet_state(call, &waiter_job);
+    return waiter->subjects;
+}
