@@ -22,6 +22,7 @@ enum {
     CLUSTER_LEVEL_AMEND = 6,  /* the catalogue makes up for changes that it has lost */
     CLUSTER_LEVEL_JOBS = 6,   /* timers, priorities and rates */
     CLUSTER_LEVEL_QUEUES = 6, /* queues, bindings, and rules for exchanges */
+    CLUSTER_LEVEL_SIX = 6,    /* the lowest level at which this version serves clients */
     CLUSTER_LEVEL_SEVEN = 7,  /* all that version 0.5.0 would misread */
     CLUSTER_LEVEL_NEWEST = 7, /* the highest one of this version */
     CLUSTER_SKIPPED_MAX = 64,
