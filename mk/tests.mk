@@ -57,7 +57,7 @@ $(B)/tests/machine.so $(B)/tests/stalls.so:
 $(B)/tests/sim/sim: $(call objects,tests/sim) $(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lisal -lpthread -lm
 
 # The simulator without its main function, for tests/unit/sim, which tests its checker.
 $(B)/lib/tests_sim.a: $(filter-out %/main.o,$(call objects,tests/sim)) $(B)/examples/raft/check.o
@@ -69,13 +69,13 @@ $(B)/lib/tests_sim.a: $(filter-out %/main.o,$(call objects,tests/sim)) $(B)/exam
 $(B)/tests/sim/search: $(call objects,tests/sim/bfs) $(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lisal -lpthread -lm
 
 # The life of a stream: its replicas run common/raft (tests/sim/life/life.h).
 $(B)/tests/sim/life/life: $(call objects,tests/sim/life) $(call archive,common/raft) $(call archive,common/base)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lisal -lpthread -lm
 
 # Many nodes that run common/mesh while some hang (tests/sim/mesh/main.c).
 $(B)/tests/sim/mesh/mesh: $(call objects,tests/sim/mesh) $(B)/tests/unit/common/mesh/world.o $(call archive,common/mesh) $(call archive,common/base)
@@ -85,7 +85,7 @@ $(B)/tests/sim/mesh/mesh: $(call objects,tests/sim/mesh) $(B)/tests/unit/common/
 # A large cluster that raftd/leader heals and balances (tests/sim/plan/main.c).
 $(B)/tests/sim/plan/plan: $(call objects,tests/sim/plan) $(call archive,raftd) $(call archive,common/wire) $(call archive,common/base)
 	$(call say,link,$@)
-	$(Q)$(LINK_TEST) -o $@ $^ -lprotobuf-c -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $^ -lprotobuf-c -lisal -lpthread -lm
 
 # Fuzz targets are linked with all of common, but with no daemon, except for those that test a module
 # of one. Each is built twice: with libFuzzer (BUILD=fuzz), and in every build to replay its corpus.
