@@ -92,7 +92,7 @@ $(B)/bench/nats: $(wildcard bench/peers/nats/*.go) go.mod
 
 $(B)/bench/raft_%: $(B)/bench/peers/raft_%.o $(call archive,common/raft) $(call archive,common/base)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lisal
 
 # Measures the topic index: make BUILD=release build/release/bench/matcher_bench
 $(B)/bench/matcher_bench: $(B)/bench/matcher_bench.o $(B)/tests/unit/routerd/bombs.o \

@@ -40,6 +40,7 @@ rdkafka librdkafka/rdkafka.h 2.0 RD_KAFKA_VERSION >= 0x02000000
 libnats nats/version.h 3.0 NATS_VERSION_MAJOR >= 3
 glib-2.0 glib.h 2.68 GLIB_CHECK_VERSION(2, 68, 0)
 libpcre2-8 pcre2posix.h
+libisal isa-l/crc.h
 libcares ares.h
 libxcrypt crypt.h
 liblz4 lz4frame.h
