@@ -26,6 +26,9 @@ class Cluster(gateways.Cluster):
     def to_drain(self, number: int) -> list[str]:
         return ['--machine', MACHINE] if number == 1 else [str(number)]
 
+    def others(self, number: int) -> str:
+        return ','.join([super().others(number), *map(str, SIBLINGS)])
+
     def expect_siblings(self) -> None:
         """They are on one machine, and run the programs of the first node."""
         def are_alike() -> bool:

@@ -3,6 +3,7 @@ from argparse import Namespace
 
 import clients
 import questions
+import reopen
 import rights
 from checks import check_configuration, count, judge, main
 from copies import expect_positions, sites
@@ -52,4 +53,4 @@ def check_stored_data(folder: str, arguments: Namespace) -> None:
             check_limits(cluster)
 
 
-main(check_stored_data)
+main(check_stored_data, *reopen.checks_of(Cluster, 'records', 'data'))

@@ -2,6 +2,7 @@
 from argparse import Namespace
 
 import questions
+import reopen
 from checks import check_configuration, count, judge, main
 from gateways import Cluster, Nats
 from nodes import KIT, wait_for
@@ -29,4 +30,4 @@ def check_stored_data(folder: str, arguments: Namespace) -> None:
         check_gateways(cluster)
 
 
-main(check_stored_data)
+main(check_stored_data, *reopen.checks_of(Cluster, 'data'))

@@ -5,14 +5,13 @@ from argparse import Namespace
 from pathlib import Path
 
 import questions
+import reopen
 import stored
 import upgrade
 from checks import check_configuration, count, judge, main
-from nodes import ADDRESSES, KIT, client_port, expect
+from nodes import ADDRESSES, KIT, LAST_RELEASE, SERVING_LEVEL, client_port, expect
 from queues import Cluster
 from sites import SITE
-
-OLD = os.path.abspath(KIT + '/../../../build/compat/' + os.path.basename(KIT))
 
 
 def check_data(cluster: Cluster, programs: str, number: int = 1, write: bool = False) -> None:
@@ -25,7 +24,8 @@ def run_program(cluster: Cluster, new: str | None, source: str, server: str, out
     if not new:
         print('not tried: the library, as no LIB_PREFIX was given')
         return
-    for name, header, library in ('old', OLD, OLD), ('linked', OLD, new), ('new', new, new):
+    old = LAST_RELEASE
+    for name, header, library in ('old', old, old), ('linked', old, new), ('new', new, new):
         program = cluster.folder + '/program'
         done = cluster.call([os.environ.get('CC', 'cc'), '-std=c17', '-D_GNU_SOURCE',
                              f'-I{header}/include', f'{KIT}/{source}', '-o', program,
@@ -46,13 +46,13 @@ def check_at_once(folder: str, arguments: Namespace) -> None:
             stored.restores.restore_backups(cluster, new)
         cluster.start_all(new)
         check_data(cluster, new, 2, write)
-        check_data(cluster, OLD + '/bin', 3)
+        check_data(cluster, LAST_RELEASE + '/bin', 3)
         stored.expect_state(cluster, 1)
         for name in 'after', 'scripts':
             count(*questions.ask(cluster, name, new, 1, write))
         run_program(cluster, arguments.prefix, 'program.c', ADDRESSES,
                     '4 partitions, the last is clicks._p3\n')
-        expect(cluster.level(), upgrade.LEVEL)
+        expect(cluster.level(), SERVING_LEVEL)
 
 
 def check_programs(folder: str, arguments: Namespace) -> None:
@@ -70,7 +70,8 @@ def check_programs(folder: str, arguments: Namespace) -> None:
 
 
 def check_node_by_node(folder: str, arguments: Namespace) -> None:
-    upgrade.run(folder, OLD, arguments.bin, check_data)
+    upgrade.run(folder, LAST_RELEASE, arguments.bin, check_data)
 
 
-main(check_at_once, check_programs, check_node_by_node)
+main(check_at_once, check_programs, check_node_by_node,
+     *reopen.checks_of(Cluster, 'records', 'data'))

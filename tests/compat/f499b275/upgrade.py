@@ -5,14 +5,12 @@ from collections.abc import Callable
 import queues
 import stored
 from gateways import fail_jobs, finish_jobs
-from nodes import KIT, NEWEST_LEVEL, NUMBERS, Failed, expect, wait_for
+from nodes import KIT, NEWEST_LEVEL, NUMBERS, SERVING_LEVEL, Failed, expect, wait_for
 from pipeline import Pipeline
 from queues import Cluster
 from receiver import Receiver
 from steps import change_catalogue, compare_catalogues, compare_replicas, old_daemons_refuse
 from transactions import replace_in_use
-
-LEVEL = 6
 
 
 def use(cluster: Cluster, number: int, turn: int) -> None:
@@ -41,7 +39,7 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
                 change_catalogue(cluster, f'mixed-{number}')
                 if 'older version' not in cluster.run(number, 'cluster', 'upgrade').stderr:
                     raise Failed(f'an old node does not prevent the new level: {cluster.said}')
-        expect(cluster.level(), LEVEL)
+        expect(cluster.level(), SERVING_LEVEL)
         compare_catalogues(cluster)
         check_data(cluster, programs)
 

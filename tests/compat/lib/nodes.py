@@ -15,6 +15,8 @@ from typing import Any, Self
 
 KIT = os.path.dirname(os.path.abspath(sys.argv[0]))  # the folder of the release
 LIB = os.path.dirname(os.path.abspath(__file__))
+LAST_RELEASE = os.path.abspath(LIB + '/../../../build/compat/f499b275')  # see build.sh
+SERVING_LEVEL = 6  # an older cluster raises itself to this level
 NEWEST_LEVEL = 7
 NUMBERS = (1, 2, 3)
 STORE = 'dir:/proc/self/cwd/store'
@@ -89,6 +91,10 @@ class Cluster:
     def to_drain(self, number: int) -> list[str]:
         """What `node drain` takes before this node is stopped."""
         return [str(number)]
+
+    def others(self, number: int) -> str:
+        """Return the numbers of all other nodes, with commas."""
+        return ','.join(str(each) for each in NUMBERS if each != number)
 
     def connection_string(self, name: str) -> str:
         with open(f'{self.folder}/users/{name}') as file:

@@ -23,8 +23,8 @@ def produce_large(cluster: Cluster, number: int, topic: str) -> None:
 class Sites:
     """`expect_state` checks the settings and positions on a node."""
 
-    def __init__(self, streams: tuple[str, ...],
-                 expect_state: Callable[[Cluster, int], None]) -> None:
+    def __init__(self, streams: tuple[str, ...] = (),
+                 expect_state: Callable[[Cluster, int], None] = lambda *_: None) -> None:
         self.streams, self.expect_state = streams, expect_state
 
     @contextmanager
