@@ -273,7 +273,7 @@ static int go_on(struct outcomes *self, const struct turn *turn, uint64_t until_
     size_t index = 0;
     if (turn->home_table.size == 0) {
         LOCAL_BUF(body);
-        kafka_txn_put_ensure(&body, true);
+        kafka_txn_put_ensure(&body);
         result = SITE_ASK(turn->home, ENSURE, &body);
         return result != 0 ? result : ERR_AGAIN;
     }

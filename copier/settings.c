@@ -5,7 +5,6 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
-#include "common/gateways/gateway_state.h"
 #include "common/wire/mirror.h"
 #include "copier/copy.h"
 
@@ -53,10 +52,7 @@ int settings_apply(struct copy *self)
     if (settings == attempt->settings && !self->sight.has_other_bindings) {
         return 0;
     }
-    LOCAL_BUF(room); /* during an upgrade, frontd may be older than this program */
-    struct stream_spec_view spec =
-        spec_of_copy(self, gateway_spec_as(GATEWAY_STREAM, GATEWAY_AS_LABELS,
-                                           buf_span(&attempt->info.spec), &room));
+    struct stream_spec_view spec = spec_of_copy(self, buf_span(&attempt->info.spec));
     struct ensure_view request = {.version = attempt->info.version,
                                   .mode = is_new ? RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY
                                                  : RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
@@ -154,8 +150,7 @@ static int group_ensure(const struct copy *self, const struct source_group_view 
                         uint64_t current)
 {
     LOCAL_BUF(spec);
-    LOCAL_BUF(room);
-    buf_append(&spec, gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_LABELS, group->spec, &room));
+    buf_append(&spec, group->spec);
     struct ensure_view request = {.group = group->name,
                                   .version = group->version,
                                   .group_spec = VIEW_WRITE(&spec, group_spec, .copied = true)};

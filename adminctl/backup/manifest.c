@@ -7,7 +7,6 @@
 #include "common/base/json_reader.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
-#include "common/gateways/gateway_state.h"
 #include "common/show/fields.h"
 #include "common/wire/client.view.h"
 #include "common/wire/scan.h"
@@ -72,10 +71,8 @@ void backup_name_groups(const struct backup *self, struct hash *names)
 
 static void put_spec(struct output *out, const ProtobufCMessage *spec)
 {
-    LOCAL_MESSAGE(ProtobufCMessage, portable); /* an earlier release may restore it */
-    portable = gateway_message_as_labels(spec);
     output_object(out, "spec");
-    setting_show(out, portable != NULL ? portable : spec);
+    setting_show(out, spec);
     output_end(out);
 }
 

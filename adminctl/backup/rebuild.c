@@ -9,7 +9,6 @@
 #include "common/base/err.h"
 #include "common/base/hint.h"
 #include "common/base/minmax.h"
-#include "common/gateways/gateway_state.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -105,9 +104,7 @@ static void put_origin(Railgun__Ensure *request, const struct uuid *origin)
 int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *backup,
                    const struct uuid *origin, struct uuid *ret_id, bool *ret_is_new)
 {
-    LOCAL_MESSAGE(Railgun__StreamSpec, portable); /* the server may be an earlier release */
-    portable = gateway_message_as_labels(&backup->spec->base);
-    Railgun__StreamSpec spec = portable != NULL ? *portable : *backup->spec;
+    Railgun__StreamSpec spec = *backup->spec;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     Railgun__Ensure request = {MESSAGE(ensure), .kind = RAILGUN__KIND__KIND_STREAM,
                                .version = backup->version,
@@ -312,15 +309,13 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *back
                   const struct backup_group *group, const struct uuid *origin)
 {
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    LOCAL_MESSAGE(Railgun__GroupSpec, portable);
-    portable = group->spec != NULL ? gateway_message_as_labels(&group->spec->base) : NULL;
     Railgun__Ensure request = {
         MESSAGE(ensure),
         .kind = RAILGUN__KIND__KIND_GROUP,
         .group = group->name,
         .version = group->version,
         .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
-        .group_spec = portable != NULL ? portable : group->spec,
+        .group_spec = group->spec,
     };
     put_origin(&request, origin);
     int result = ensure(ctl, stream, &request, &answer);

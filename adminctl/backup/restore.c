@@ -21,6 +21,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 #include "adminctl/spec/stored.h"
+#include "adminctl/spec/topic_spec.h"
 
 #define NOT_GIVEN UINT64_MAX
 
@@ -125,13 +126,14 @@ static int read_backup(struct restore *self)
 
 /* --- names --- */
 
-static void replace_label(Railgun__StreamSpec *spec, const char *name, const struct span *value)
+/* Store the topic's name among the gateway's settings, because the stream's name differs. */
+static void note_topic(Railgun__StreamSpec *spec, struct span topic)
 {
     LOCAL_BUF(lines);
-    buf_append_text(&lines, or_empty(spec->labels));
-    label_replace(&lines, span_of(name), value);
-    mem_free(spec->labels);
-    spec->labels = mem_text(lines.data, lines.size - (lines.size != 0)); /* no last newline */
+    buf_append_text(&lines, or_empty(spec->gateway));
+    label_replace(&lines, span_of(KAFKA_SETTING_PREFIX KAFKA_NOTE_NAME), &topic);
+    mem_free(spec->gateway);
+    spec->gateway = mem_text(lines.data, lines.size - 1); /* no last newline */
 }
 
 static void choose_names(struct restore *self)
@@ -142,13 +144,17 @@ static void choose_names(struct restore *self)
         part->stream = mem_strdup(given_name == NULL ? part->backup.name
                                   : self->count == 1 ? given_name
                                                      : PARTITION_NAME(given_name, i));
+        Railgun__StreamSpec *spec = topic_spec_in_fields(part->backup.spec);
+        SCAN_FREE(&part->backup.spec);
+        part->backup.spec = spec;
         if (given_name != NULL && self->count > 1 && kafka_is_mapped(topic, i)) {
-            replace_label(part->backup.spec, KAFKA_SETTING_PREFIX KAFKA_NOTE_NAME, &topic);
+            note_topic(spec, topic);
         }
         if (given_name != NULL && given_partition == 0 &&
             strcmp(given_name, part->backup.name) != 0 &&
-            stored_partitions(part->backup.spec) > 1) { /* it becomes a plain stream */
-            replace_label(part->backup.spec, "kafka.partitions", NULL);
+            spec->partitions > 1) { /* it becomes a plain stream */
+            spec->has_partitions = false;
+            spec->partitions = 0;
         }
     }
 }

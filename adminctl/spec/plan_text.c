@@ -4,7 +4,6 @@
 #include <inttypes.h>
 
 #include "common/base/str.h"
-#include "common/gateways/gateway_state.h"
 #include "common/show/changed.h"
 #include "common/show/fields.h"
 #include "common/wire/message.h"
@@ -105,17 +104,7 @@ void plan_text_of_stream(struct buf *out, const Railgun__StreamSpec *spec, uint3
     bool are_chosen = spec->replicas > 3 || spec->replicas < usual_replicas;
     const char *kept = STR_FORMAT(64, " %s %s ", are_chosen ? "replicas" : "",
                                   spec->table ? "per_key tombstone_ms" : ""); /* table_spec.h */
-    Railgun__StreamSpec shown = *spec;
-    struct gateway_state old = gateway_state_of_labels(GATEWAY_STREAM, span_or_empty(spec->labels));
-    LOCAL_BUF(labels);
-    if (old.partitions > 1) { /* only the field makes the entry a topic */
-        shown.has_partitions = true;
-        shown.partitions = old.partitions;
-        old.partitions = 0;
-        gateway_state_put_labels(&old, GATEWAY_AS_LABELS, &labels);
-        shown.labels = borrowed(buf_text(&labels));
-    }
-    put_fields(&(struct writing){out, spec->base.descriptor, "    ", kept}, &shown.base, "");
+    put_fields(&(struct writing){out, spec->base.descriptor, "    ", kept}, &spec->base, "");
 }
 
 void plan_text_of_group(struct buf *out, const Railgun__GroupSpec *spec)

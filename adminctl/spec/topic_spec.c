@@ -71,27 +71,21 @@ Railgun__StreamSpec *topic_spec_first(const Railgun__StreamSpec *wanted, struct 
     return with_defaults(wanted, buf_span(&fields));
 }
 
-/* Returns a copy of `spec` that has the state only in its labels. */
-static Railgun__StreamSpec *with_labels(const Railgun__StreamSpec *spec,
-                                        const struct gateway_state *state, enum gateway_form form)
+Railgun__StreamSpec *topic_spec_in_fields(const Railgun__StreamSpec *spec)
 {
-    Railgun__StreamSpec *copy = stored_merge(NULL, &spec->base);
-    LOCAL_BUF(labels);
-    gateway_state_put_labels(state, form, &labels);
-    if (copy->labels != NULL || labels.size != 0) {
-        mem_free(copy->labels);
-        copy->labels = mem_strdup(buf_text(&labels));
-    }
-    MEM_FREE(copy->gateway);
-    copy->has_partitions = copy->has_belongs_to_queue = false;
-    return copy;
+    LOCAL_SECRET(bytes);
+    LOCAL_SECRET(room);
+    Railgun__StreamSpec *copy = NULL;
+    struct span fields = gateway_spec_in_fields(GATEWAY_STREAM, packed(spec, &bytes), &room);
+    return SCAN_UNPACK(fields, railgun__stream_spec, &copy) == 0 ? copy
+                                                                 : stored_merge(NULL, &spec->base);
 }
 
 Railgun__StreamSpec *topic_spec_shared(const Railgun__StreamSpec *first)
 {
-    struct gateway_state state =
-        gateway_state_of_labels(GATEWAY_STREAM, span_or_empty(first->labels));
-    Railgun__StreamSpec *shared = with_labels(first, &state, GATEWAY_AS_FIELDS);
+    Railgun__StreamSpec *shared = topic_spec_in_fields(first);
+    MEM_FREE(shared->gateway);
+    shared->has_partitions = shared->has_belongs_to_queue = false;
     MEM_FREE(shared->subjects); /* no subject may match two streams */
     shared->has_restored_end = shared->has_epochs_above = false;
     return shared;
@@ -112,21 +106,4 @@ Railgun__StreamSpec *topic_spec_other(const Railgun__StreamSpec *first, struct s
     kafka_lines_to_spec(buf_span(&lines), span_of(""), &fields);
     shared = topic_spec_shared(first);
     return with_defaults(shared, buf_span(&fields));
-}
-
-Railgun__StreamSpec *topic_spec_portable(const Railgun__StreamSpec *wanted,
-                                         const Railgun__StreamSpec *stored)
-{
-    LOCAL_BUF(new_room);
-    LOCAL_BUF(old_room);
-    struct gateway_state state = gateway_state_of(GATEWAY_STREAM, packed(wanted, &new_room));
-    const struct gateway_state old = gateway_state_of(GATEWAY_STREAM, packed(stored, &old_room));
-    gateway_state_fill(&state, &old);
-    Railgun__StreamSpec *portable = with_labels(wanted, &state, GATEWAY_AS_LABELS);
-    LOCAL_BUF(before);
-    gateway_state_put_labels(&old, GATEWAY_AS_LABELS, &before);
-    if (span_is(buf_span(&before), or_empty(portable->labels))) { /* their order may differ */
-        MEM_FREE(portable->labels);
-    }
-    return portable;
 }

@@ -15,9 +15,7 @@ Railgun__StreamSpec *topic_spec_shared(const Railgun__StreamSpec *first);
 /* The same for a new one, with its notes (kafka_topic.h). */
 Railgun__StreamSpec *topic_spec_other(const Railgun__StreamSpec *first, struct span topic,
                                       uint32_t partition);
-/* In the form that version 0.3.0 knows too, where a change must repeat the other labels of
- * `stored`. That is NULL for a new stream. */
-Railgun__StreamSpec *topic_spec_portable(const Railgun__StreamSpec *wanted,
-                                         const Railgun__StreamSpec *stored);
+/* A copy of `spec` with the gateways' labels, as old backups have them, moved to their fields. */
+Railgun__StreamSpec *topic_spec_in_fields(const Railgun__StreamSpec *spec);
 
 #endif

@@ -118,7 +118,6 @@ static int expand_partition(struct expansion *self, uint32_t partition,
 {
     const char *stream = PARTITION_NAME(self->object->name, partition);
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    LOCAL_MESSAGE(Railgun__StreamSpec, spec);
     int result = stored_find(self->ctl, stream, NULL, &answer);
     if (result == 0 && answer != NULL && partition >= old_count) {
         result = check_unused(self->ctl, stream, old_count != 0);
@@ -147,8 +146,7 @@ static int expand_partition(struct expansion *self, uint32_t partition,
     struct span topic;
     scan_pack(&packed, &first->base);
     (void) kafka_partition_in(span_of(self->object->name), buf_span(&packed), &topic); /* 0 */
-    spec = topic_spec_other(first, topic, partition);
-    add_follower(self, stream, topic_spec_portable(spec, NULL), 0);
+    add_follower(self, stream, topic_spec_other(first, topic, partition), 0);
     return 0;
 }
 
@@ -200,13 +198,7 @@ static int expand_topic(struct expansion *self, uint32_t *ret_old_count)
     for (uint32_t i = 1; result == 0 && i < count; i++) {
         result = expand_partition(self, i, first, old_count);
     }
-    if (info == NULL) {
-        (void) add(self, name, topic_spec_portable(first, NULL));
-    } else if (info->has_next_offset) { /* version 0.3.0 has ignored only_settings */
-        (void) add(self, name, topic_spec_portable((const void *) object->spec, info->spec));
-    } else {
-        (void) add(self, name, stored_merge(NULL, object->spec));
-    }
+    (void) add(self, name, stored_merge(NULL, info == NULL ? &first->base : object->spec));
     return result;
 }
 

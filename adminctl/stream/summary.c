@@ -6,7 +6,6 @@
 #include "common/show/fields.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_show.h"
-#include "common/gateways/described.h"
 #include "common/show/info.h"
 #include "common/show/words.h"
 #include "common/wire/client.view.h"
@@ -113,9 +112,6 @@ int summary_in_full(struct ctl *ctl)
     int result = ask_describe(ctl, ctl->arguments[0], ctl->arguments[1], ctl->what, &answer);
     if (result != 0) {
         return result;
-    }
-    if (ctl->format == OUTPUT_JSON) {
-        described_add_labels(answer);
     }
     struct output *out = output_new(ctl->format);
     if (ctl->arguments[1] != NULL) {

@@ -57,7 +57,9 @@ static void position_add(const struct group *group, const rd_kafka_topic_partiti
         VIEW_WRITE(&spec, group_spec, .ack_wait_ms = SHARE_LOCK_MS, .max_in_flight = SHARE_LOCKS,
                    WITH_MESSAGE(dlq, dlq_spec, .max_failed = SHARE_DELIVERIES));
     }
-    VIEW_WRITE(&spec, group_spec, .labels = buf_span(&lines));
+    if (lines.size != 0) {
+        gateway_settings_replace(GATEWAY_GROUP, span_of(""), "", buf_span(&lines), &spec);
+    }
     VIEW_WRITE(out, source_state,
                WITH_MESSAGE(groups, source_group, .name = buf_span(&native),
                             WITH(spec, buf_span(&spec)), WITH(floor, (uint64_t) position->offset),

@@ -26,7 +26,6 @@
 #include "frontd/rgp/describe_node.h"
 #include "frontd/rgp/timers.h"
 #include "frontd/session/auth.h"
-#include "frontd/session/labels.h"
 #include "frontd/session/pushes.h"
 #include "frontd/stream/to_logd.h"
 
@@ -147,7 +146,7 @@ static void stream_head(struct buf *out, const struct session *session,
     LOCAL_BUF(room);
     VIEW_WRITE(out, stream_info, WITH(name, stream->name), WITH(stream_id, uuid_span(&stream->id)),
                WITH(version, stream->version),
-               WITH(spec, labels_show(session, GATEWAY_STREAM, stream->spec, &room)),
+               WITH(spec, gateway_spec_in_fields(GATEWAY_STREAM, stream->spec, &room)),
                WITH(created_us, stream->created_us), WITH(groups, (uint32_t) stream->group_count),
                WITH(log_group, stream->log_group),
                .locked = catalog_stream_view(stream->message).locked);
@@ -155,8 +154,8 @@ static void stream_head(struct buf *out, const struct session *session,
                              STREAM_INFO__ORIGINS, out);
 }
 
-static void group_head(struct buf *out, const struct session *session,
-                       const struct catalog_stream *stream, const struct catalog_group *group)
+static void group_head(struct buf *out, const struct catalog_stream *stream,
+                       const struct catalog_group *group)
 {
     if (group == NULL) { /* in memory only: logd adds the name and the configuration */
         pb_append_bytes(out, GROUP_INFO__STREAM, stream->name);
@@ -165,7 +164,7 @@ static void group_head(struct buf *out, const struct session *session,
     LOCAL_BUF(room);
     VIEW_WRITE(out, group_info, WITH(stream, group->stream), WITH(name, group->name),
                WITH(version, group->version),
-               WITH(spec, labels_show(session, GATEWAY_GROUP, group->spec, &room)),
+               WITH(spec, gateway_spec_in_fields(GATEWAY_GROUP, group->spec, &room)),
                .locked = catalog_group_view(group->message).locked);
 }
 
@@ -241,7 +240,7 @@ static void describe_settings(struct session *self, const struct frame_view *vie
     LOCAL_BUF(body);
     size_t info = pb_begin(&body, group != NULL ? DESCRIBE_OK__GROUP : DESCRIBE_OK__STREAM);
     if (group != NULL) {
-        group_head(&body, self, stream, group);
+        group_head(&body, stream, group);
         (void) describe_kafka_members(self->frontd, stream->namespace_, stream->name, group->name,
                                       &body); /* their number is not needed */
     } else {
@@ -289,7 +288,7 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     }
     if (is_group) {
         request->number = DESCRIBE_OK__GROUP;
-        group_head(&request->keep, self, stream, group);
+        group_head(&request->keep, stream, group);
         pushes_append_info(frontd, stream, group, &request->keep);
         if (frontd->ports == NULL) { /* gateways ask in order to find native consumers */
             (void) describe_kafka_members(frontd, stream->namespace_, stream->name, name,

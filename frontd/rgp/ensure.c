@@ -305,7 +305,7 @@ void ensure_group(struct session *self, struct request *request, struct span str
         .group = group,
         .version = 1,
         .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
-        WITH(group_spec, labels_fit_new_group(self, spec, &room)),
+        WITH(group_spec, labels_fit_new_group(spec, &room)),
         .as_stored = is_translator(self) || has_model(self, stream, group),
     };
     LOCAL_BUF(meta);

@@ -62,7 +62,6 @@ static int hello_login(struct session *self, const Railgun__Hello *hello, const 
     }
     if (result == 0) {
         self->drops_copies = hello->drops_copies;
-        self->reads_gateway_fields = hello->reads_gateway_fields;
         hello_remember(self, span_of_field(hello->client));
         session_set_namespace(self, hello->namespace_);
         result = quotas_enter(self->frontd->quotas, self);

@@ -1,14 +1,13 @@
-/* labels: see the header. Owns nothing. Below level 5, raftd has one field for both parts, so the
- * part that a request leaves out is added from the catalogue. From level 5 on, it must not be. */
+/* labels: see the header. Owns nothing. */
 #include "frontd/session/labels.h"
 
 #include "common/base/err.h"
+#include "common/base/label.h"
 #include "common/base/str.h"
 #include "common/daemon/freshness.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 
 /* The most that labels can have with the gateways' state in them. It bounds the comparisons. */
 enum { TEXT_SIZE_MAX = SPEC_STREAM_LABELS_LIMIT + SPEC_STREAM_GATEWAY_LIMIT + 64 };
@@ -20,12 +19,6 @@ struct change {
     struct gateway_state stored;
     uint64_t stored_version; /* 0: the request has the whole object, which is new or a copy */
 };
-
-static enum gateway_form form_of_level(const struct session *session)
-{
-    return catalog_mode(session->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE ? GATEWAY_AS_FIELDS
-                                                                               : GATEWAY_AS_LABELS;
-}
 
 static struct change change_of(const struct session *session, struct span body)
 {
@@ -51,18 +44,6 @@ static struct change change_of(const struct session *session, struct span body)
 }
 
 /* --- what a user may give --- */
-
-/* The field whose value no gateway writes, so that a backup would lose it; or NULL. */
-static const char *invalid_field(const struct gateway_state *wanted)
-{
-    if (gateway_state_needs_fields(wanted)) { /* only the lines of no gateway are lost */
-        return gateway_state_difference(wanted, wanted);
-    }
-    LOCAL_BUF(labels);
-    gateway_state_put_labels(wanted, GATEWAY_AS_LABELS, &labels);
-    struct gateway_state restored = gateway_state_of_labels(wanted->kind, buf_span(&labels));
-    return gateway_state_difference(wanted, &restored);
-}
 
 static bool adds_existing_partitions(const struct session *session, const struct change *change)
 {
@@ -111,7 +92,7 @@ static int check_user(const struct session *session, struct change *change, stru
                    SPEC_STREAM_LABELS_LIMIT);
         return ERR_BAD_CONFIG;
     }
-    const char *field = invalid_field(&change->wanted);
+    const char *field = gateway_state_invalid_field(&change->wanted);
     int error = field != NULL ? ERR_BAD_CONFIG : ERR_IMMUTABLE;
     bool acts_as_gateway =
         (session->who.verbs & ACCESS_OPERATE) != 0 && change->ensure.has_unchanged_since;
@@ -134,39 +115,16 @@ static int check_user(const struct session *session, struct change *change, stru
 
 /* --- the request for raftd --- */
 
-/* Append the specification with both parts in `labels`. If neither changes, the lines keep their
- * stored order: raftd would take another one for a difference. */
-static void put_merged(struct change *change, struct buf *spec)
-{
-    LOCAL_BUF(wanted);
-    LOCAL_BUF(stored);
-    const struct gateway_state none = {.kind = change->wanted.kind};
-    gateway_state_fill(&change->wanted, &change->stored);
-    gateway_state_put_labels(&change->wanted, GATEWAY_AS_LABELS, &wanted);
-    gateway_state_put_labels(&change->stored, GATEWAY_AS_LABELS, &stored);
-    gateway_state_write(&none, GATEWAY_AS_LABELS, change->spec, spec);
-    if (change->wanted.has_labels || wanted.size != 0) {
-        bool is_same = span_equal(buf_span(&wanted), buf_span(&stored));
-        pb_append_bytes(spec, none.kind == GATEWAY_GROUP ? GROUP_SPEC__LABELS : STREAM_SPEC__LABELS,
-                        is_same ? change->stored.labels : buf_span(&wanted));
-    }
-}
-
 bool labels_fit_ensure(struct session *session, const struct frame_view *view, struct buf *body)
 {
     const struct frontd *frontd = session->frontd;
     struct change change = change_of(session, buf_span(body));
-    bool merges = form_of_level(session) == GATEWAY_AS_LABELS;
-    if (!gateway_state_is_given(&change.wanted) && !(merges && change.wanted.has_labels)) {
+    if (!gateway_state_is_given(&change.wanted)) {
         return true;
     }
     if (!catalog_is_known(frontd->catalog) || freshness_is_stuck(frontd->freshness)) {
         return session_refuse(session, view, ERR_NO_QUORUM,
                               "this node does not have the current catalogue") != 0;
-    }
-    if (merges && change.wanted.partitions > KAFKA_PARTITIONS_MAX_AT_LEVEL_4) {
-        return session_refuse(session, view, ERR_UNSUPPORTED,
-                              "more than 1,000 partitions need `adminctl cluster upgrade`") != 0;
     }
     LOCAL_BUF(problem);
     bool is_gateway = session->has_marked_corrs;
@@ -175,11 +133,7 @@ bool labels_fit_ensure(struct session *session, const struct frame_view *view, s
         return session_refuse(session, view, error, buf_text(&problem)) != 0;
     }
     LOCAL_SECRET(spec);
-    if (merges) {
-        put_merged(&change, &spec);
-    } else {
-        gateway_state_write(&change.wanted, GATEWAY_AS_FIELDS, change.spec, &spec);
-    }
+    gateway_state_write(&change.wanted, change.spec, &spec);
     if (change.wanted.kind == GATEWAY_GROUP) {
         change.ensure.group_spec = buf_span(&spec);
     } else {
@@ -190,19 +144,13 @@ bool labels_fit_ensure(struct session *session, const struct frame_view *view, s
     return true;
 }
 
-struct span labels_fit_new_group(const struct session *session, struct span spec, struct buf *room)
+struct span labels_fit_new_group(struct span spec, struct buf *room)
 {
-    LOCAL_BUF(old); /* the way through labels leaves only what a gateway would write */
-    LOCAL_BUF(fitted);
-    spec = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_LABELS, spec, &old);
-    buf_append(room, gateway_spec_as(GATEWAY_GROUP, form_of_level(session), spec, &fitted));
-    return buf_span(room);
-}
-
-struct span labels_show(const struct session *session, enum gateway_kind kind, struct span spec,
-                        struct buf *room)
-{
-    return gateway_spec_as(
-        kind, session->reads_gateway_fields ? form_of_level(session) : GATEWAY_AS_LABELS, spec,
-        room);
+    struct gateway_state state = gateway_state_of(GATEWAY_GROUP, spec);
+    if (!gateway_state_is_given(&state)) {
+        return spec;
+    }
+    state.kept_while_delayed = label_of(state.settings, JET_SETTING_CONFIG).size != 0;
+    state.has_kept_while_delayed = state.kept_while_delayed;
+    return gateway_state_write(&state, spec, room);
 }

@@ -16,10 +16,8 @@
  * frame was refused. */
 bool labels_fit_ensure(struct session *session, const struct frame_view *view, struct buf *body);
 
-/* These return like gateway_spec_as: a consumer's new group as the cluster's level stores it, and
- * a stored specification as the client reads it. */
-struct span labels_fit_new_group(const struct session *session, struct span spec, struct buf *room);
-struct span labels_show(const struct session *session, enum gateway_kind kind, struct span spec,
-                        struct buf *room);
+/* Return the specification of a group that a consumer creates, with only such state as a gateway
+ * would write: `spec` itself, or bytes in the empty buffer `room`. */
+struct span labels_fit_new_group(struct span spec, struct buf *room);
 
 #endif

@@ -85,7 +85,7 @@ static bool brings_outcomes(const struct session *session, const struct frame_vi
     }
     if (view->field == FRAME__ENSURE) {
         LOCAL_BUF(create);
-        kafka_txn_put_ensure(&create, true);
+        kafka_txn_put_ensure(&create);
         return span_equal(view->body, buf_span(&create));
     }
     const struct catalog_stream *table = session_stream(session, span_of(KAFKA_TXN_TABLE));

@@ -88,7 +88,6 @@ struct session {
     uint64_t cut_off_told_ms; /* when it was last told of streams that this node cannot reach */
     uint32_t output_at_fault; /* 1 + the output of a Txn that an Error would be about; 0: none */
     bool drops_copies;        /* see Hello */
-    bool reads_gateway_fields;
     struct quota *quota;      /* NULL: its namespace's quota does not limit it */
     uint64_t held_since_ms;   /* when its publishes began to wait for the quota; 0: they do not */
     uint64_t publish_window;  /* as the client was told */

@@ -29,8 +29,8 @@ unsigned attach_differs(struct buf *out, uint32_t number, struct span wanted, st
     LOCAL_BUF(wanted_room);
     LOCAL_BUF(stored_room);
     unsigned count = 0;
-    wanted = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_FIELDS, wanted, &wanted_room);
-    stored = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_FIELDS, stored, &stored_room);
+    wanted = gateway_spec_in_fields(GATEWAY_GROUP, wanted, &wanted_room);
+    stored = gateway_spec_in_fields(GATEWAY_GROUP, stored, &stored_room);
     if (wanted.size != 0 && SCAN_UNPACK(wanted, railgun__group_spec, &one) == 0 &&
         SCAN_UNPACK(stored, railgun__group_spec, &other) == 0) {
         count = spec_diff_group(out, number, one, other);

@@ -4,7 +4,6 @@
 #include "common/base/name.h"
 #include "common/base/rand.h"
 #include "common/gateways/amqp_names.h"
-#include "common/gateways/gateway_state.h"
 #include "common/wire/mirror.h"
 #include "common/wire/series.h"
 #include "logd/consumers/body.h"
@@ -55,7 +54,6 @@ static void append_group(struct reading *self, const struct known_group *group,
     struct source_wish wish = {.is_floor_only = !self->ask->has_known && cursor->frozen == 0,
                                .patch_after = self->ask->takes_patches ? self->known.clock : 0};
     LOCAL_BUF(part);
-    LOCAL_BUF(room);
     source.unchanged = hosted != NULL && hosted->news.changed <= self->known.clock;
     bool has_state = hosted != NULL && !source.unchanged;
     cursor->at = has_state && group->id == cursor->group_id ? cursor->at : 0;
@@ -67,7 +65,7 @@ static void append_group(struct reading *self, const struct known_group *group,
     cursor->group_id = group->id + (cursor->at == 0);
     if (cursor->groups != self->known.groups) {
         source.has_spec = true;
-        source.spec = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_LABELS, group->spec, &room);
+        source.spec = group->spec;
         source.version = group_index_version(self->groups->stream->logd->groups, group->id);
     }
     if (source.has_spec || has_state) {
@@ -257,7 +255,6 @@ static int answer_state(struct groups *groups, const struct read_state_view *ask
     LOCAL_BUF(reason);
     LOCAL_BUF(state);
     LOCAL_BUF(next);
-    LOCAL_BUF(room);
     struct reading self = {
         .groups = groups, .ask = ask, .cursor = state_cursor_view(ask->after), .state = &state};
     uint64_t frozen = groups_freeze_waits(groups, &reason) ? 0 : stream->frozen_index;
@@ -288,7 +285,7 @@ static int answer_state(struct groups *groups, const struct read_state_view *ask
     struct span spec = entry_config_view(buf_span(&stream->config)).spec;
     VIEW_WRITE(out, read_state_ok, .state = buf_span(&state), .next = buf_span(&next),
                .stream_id = uuid_span(stream_id(stream)), .version = stream->version,
-               WITH(spec, gateway_spec_as(GATEWAY_STREAM, GATEWAY_AS_LABELS, spec, &room)));
+               WITH(spec, spec));
     copy_append_info(stream, READ_STATE_OK__COPY, out);
     return result < 0 ? result : 0;
 }

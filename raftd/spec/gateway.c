@@ -69,7 +69,7 @@ static void move_labels_to_fields(struct spec *self)
     }
     if (gateway_state_is_given(&state)) { /* last, because `state` borrows the labels */
         LOCAL_BUF(text);
-        gateway_state_put_labels(&state, GATEWAY_AS_FIELDS, &text);
+        gateway_state_put_labels(&state, &text);
         spec_set_text(self, labels, buf_text(&text));
     }
 }

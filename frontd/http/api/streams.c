@@ -5,7 +5,6 @@
 #include "common/base/minmax.h"
 #include "common/gateways/amqp_show.h"
 #include "common/gateways/kafka_topic.h"
-#include "common/gateways/described.h"
 #include "common/show/info.h"
 #include "common/show/items.h"
 #include "common/wire/client.view.h"
@@ -79,7 +78,6 @@ static void described(struct web_call *call, const struct gateway_answer *answer
         !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__describe_ok, &ok))) {
         return;
     }
-    described_add_labels(ok);
     struct output *out = output_new(OUTPUT_JSON);
     show_described(out, ok);
     if (ok->stream != NULL) {

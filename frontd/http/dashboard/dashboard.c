@@ -231,7 +231,6 @@ static void ask(struct dashboard *self, struct http_request *request, uint32_t t
     pb_append_bytes(&hello, HELLO__NAMESPACE,
                     span_of(request != NULL ? namespace_of(request) : self->watched));
     gateway_begin(&added->gateway, session, &protocol);
-    VIEW_WRITE(&hello, hello, .reads_gateway_fields = true);
     gateway_send(&added->gateway, 0, HELLO_CORR, BODY(HELLO), buf_span(&hello));
     gateway_send(&added->gateway, request != NULL ? 0 : CHANNEL, CORR, type, body);
 }

@@ -125,7 +125,6 @@ static void log_in(struct web_client *self)
     const char *namespace_ = web_param(&self->call, "namespace");
     buf_reset(hello);
     pb_append_bytes(hello, HELLO__NAMESPACE, span_of(namespace_ != NULL ? namespace_ : ""));
-    pb_append_varint(hello, HELLO__READS_GATEWAY_FIELDS, 1);
     gateway_put_hello(hello, span_of(""), self->token.size != 0 ? &self->call.token : NULL);
     if (hello->size == self->login.size && conn_state(self->gateway.conn) == CONN_READY &&
         CRYPTO_memcmp(hello->data, self->login.data, hello->size) == 0) {

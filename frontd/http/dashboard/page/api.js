@@ -77,16 +77,6 @@ export async function request(names, query = {}, options = {}) {
 }
 
 /**
- * JSON repeats the gateways' fields as labels.
- * @param {Settings} spec @returns {string}
- */
-function ownLabels({ labels, gateway, partitions, belongs_to_queue }) {
-  const repeated = [`kafka.partitions=${partitions}`, `nats.dead_letters=${belongs_to_queue}`,
-    ...(gateway ? String(gateway).split("\n") : [])];
-  return String(labels).split("\n").filter((line) => !repeated.includes(line)).join("\n");
-}
-
-/**
  * A browser opens only six connections to a node, so a request should end with its view.
  * @param {string[]} names @param {Query} query @param {AbortSignal} [signal]
  * @returns {Promise<any>}
@@ -100,7 +90,6 @@ export async function get(names, query = {}, signal = undefined) {
   try {
     const answer = await (await request(names, query, { signal: late.signal })).json();
     if (names[0] === "streams") guard();
-    if (answer.spec?.labels) answer.spec.labels = ownLabels(answer.spec);
     return answer;
   } finally {
     clearTimeout(timer);
