@@ -2,16 +2,12 @@
  * must never change, because raftd replays decisions that depend on it. */
 #include "common/gateways/gateway_state.h"
 
-#include <inttypes.h>
-
 #include "common/base/invariant.h"
 #include "common/base/label.h"
 #include "common/base/minmax.h"
 #include "common/gateways/kafka_share.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/scan.h"
 #include "common/wire/settings.h"
 
 #define PARTITIONS_LABEL "kafka.partitions"
@@ -95,46 +91,9 @@ static struct gateway_state fields_of(enum gateway_kind kind, struct span spec)
     };
 }
 
-struct gateway_state gateway_state_of(enum gateway_kind kind, struct span spec)
+/* Take the values that `self` does not give from `other`. */
+static void fill(struct gateway_state *self, const struct gateway_state *other)
 {
-    struct gateway_state self = fields_of(kind, spec);
-    if (self.labels.size != 0) {
-        struct gateway_state old = gateway_state_of_labels(kind, self.labels);
-        gateway_state_fill(&self, &old);
-    }
-    return self;
-}
-
-struct span gateway_setting(enum gateway_kind kind, struct span spec, const char *name)
-{
-    return label_of(gateway_state_of(kind, spec).settings, name);
-}
-
-/* --- two states --- */
-
-bool gateway_state_is_given(const struct gateway_state *self)
-{
-    return self->has_settings || self->has_partitions || self->has_belongs_to_queue ||
-           self->has_kept_while_delayed;
-}
-
-bool gateway_state_needs_fields(const struct gateway_state *self)
-{
-    for (struct span rest = self->settings; !self->is_in_labels && rest.size != 0;) {
-        if (span_begins_with(str_take(&rest, '\n'), span_of(GATEWAY_AMQP_PREFIX))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void gateway_state_fill(struct gateway_state *self, const struct gateway_state *other)
-{
-    INVARIANT(self->kind == other->kind);
-    if (!self->has_labels) {
-        self->has_labels = other->has_labels;
-        self->labels = other->labels;
-    }
     if (!self->has_settings) {
         self->has_settings = other->has_settings;
         self->settings = other->settings;
@@ -152,6 +111,39 @@ void gateway_state_fill(struct gateway_state *self, const struct gateway_state *
         self->has_kept_while_delayed = other->has_kept_while_delayed;
         self->kept_while_delayed = other->kept_while_delayed;
     }
+}
+
+struct gateway_state gateway_state_of(enum gateway_kind kind, struct span spec)
+{
+    struct gateway_state self = fields_of(kind, spec);
+    if (self.labels.size != 0) {
+        struct gateway_state old = gateway_state_of_labels(kind, self.labels);
+        fill(&self, &old);
+    }
+    return self;
+}
+
+struct span gateway_setting(enum gateway_kind kind, struct span spec, const char *name)
+{
+    return label_of(gateway_state_of(kind, spec).settings, name);
+}
+
+/* --- comparing --- */
+
+bool gateway_state_is_given(const struct gateway_state *self)
+{
+    return self->has_settings || self->has_partitions || self->has_belongs_to_queue ||
+           self->has_kept_while_delayed;
+}
+
+bool gateway_state_needs_fields(const struct gateway_state *self)
+{
+    for (struct span rest = self->settings; !self->is_in_labels && rest.size != 0;) {
+        if (span_begins_with(str_take(&rest, '\n'), span_of(GATEWAY_AMQP_PREFIX))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Labels may name only some of the settings, in any order. */
@@ -189,6 +181,13 @@ const char *gateway_state_difference(const struct gateway_state *self,
                : NULL;
 }
 
+const char *gateway_state_invalid_field(const struct gateway_state *self)
+{
+    struct gateway_state valid = *self; /* the comparison skips its lines of no gateway */
+    valid.kept_while_delayed = label_of(self->settings, JET_SETTING_CONFIG).size != 0;
+    return gateway_state_difference(self, &valid);
+}
+
 /* --- writing --- */
 
 /* Append the lines of this type, with newlines between them. After a last newline comes an empty
@@ -220,25 +219,9 @@ void gateway_state_put_settings(const struct gateway_state *self, struct buf *ou
     put_lines(self->kind, self->is_in_labels, LINE_SETTING, self->settings, out);
 }
 
-void gateway_state_put_labels(const struct gateway_state *self, enum gateway_form form,
-                              struct buf *out)
+void gateway_state_put_labels(const struct gateway_state *self, struct buf *out)
 {
-    LOCAL_BUF(text);
-    LOCAL_BUF(lines);
-    if (form == GATEWAY_AS_LABELS) {
-        /* Version 0.3.0 looks for this line only at the beginning. */
-        add_lines(&text, span_of(self->belongs_to_queue ? QUEUE_LINE : ""));
-        if (self->partitions > 1) {
-            add_lines(&text, span_of(PARTITIONS_LABEL));
-            buf_printf(&text, "=%" PRIu32, self->partitions);
-        }
-        put_lines(self->kind, true, LINE_SETTING, self->settings, &lines);
-        add_lines(&text, buf_span(&lines));
-        buf_reset(&lines);
-    }
-    put_lines(self->kind, true, LINE_OF_USER, self->labels, &lines);
-    add_lines(&text, buf_span(&lines));
-    buf_append(out, buf_span(&text));
+    put_lines(self->kind, true, LINE_OF_USER, self->labels, out);
 }
 
 static bool is_of_state(enum gateway_kind kind, uint32_t number)
@@ -250,8 +233,7 @@ static bool is_of_state(enum gateway_kind kind, uint32_t number)
                      number == STREAM_SPEC__PARTITIONS || number == STREAM_SPEC__BELONGS_TO_QUEUE;
 }
 
-struct span gateway_state_write(const struct gateway_state *self, enum gateway_form form,
-                                struct span spec, struct buf *out)
+struct span gateway_state_write(const struct gateway_state *self, struct span spec, struct buf *out)
 {
     struct pb_field field;
     for (struct span rest = spec; pb_next(&rest, &field) == 1; spec = rest) {
@@ -261,48 +243,32 @@ struct span gateway_state_write(const struct gateway_state *self, enum gateway_f
     }
     LOCAL_BUF(labels);
     LOCAL_BUF(settings);
-    form = gateway_state_needs_fields(self) ? GATEWAY_AS_FIELDS : form;
-    const struct gateway_state none = {0};
-    const struct gateway_state *fields = form == GATEWAY_AS_FIELDS ? self : &none;
-    gateway_state_put_labels(self, form, &labels);
-    gateway_state_put_settings(fields, &settings);
+    gateway_state_put_labels(self, &labels);
+    gateway_state_put_settings(self, &settings);
     if (self->kind == GATEWAY_GROUP) {
         return VIEW_WRITE(out, group_spec, .has_labels = self->has_labels,
-                          .labels = buf_span(&labels), .has_gateway = fields->has_settings,
+                          .labels = buf_span(&labels), .has_gateway = self->has_settings,
                           .gateway = buf_span(&settings),
-                          .has_kept_while_delayed = fields->has_kept_while_delayed,
-                          .kept_while_delayed = fields->kept_while_delayed);
+                          .has_kept_while_delayed = self->has_kept_while_delayed,
+                          .kept_while_delayed = self->kept_while_delayed);
     }
     return VIEW_WRITE(out, stream_spec, .has_labels = self->has_labels, .labels = buf_span(&labels),
-                      .has_gateway = fields->has_settings, .gateway = buf_span(&settings),
-                      .has_partitions = fields->has_partitions, .partitions = fields->partitions,
-                      .has_belongs_to_queue = fields->has_belongs_to_queue,
-                      .belongs_to_queue = fields->belongs_to_queue);
+                      .has_gateway = self->has_settings, .gateway = buf_span(&settings),
+                      .has_partitions = self->has_partitions, .partitions = self->partitions,
+                      .has_belongs_to_queue = self->has_belongs_to_queue,
+                      .belongs_to_queue = self->belongs_to_queue);
 }
 
-struct span gateway_spec_as(enum gateway_kind kind, enum gateway_form form, struct span spec,
-                            struct buf *room)
+struct span gateway_spec_in_fields(enum gateway_kind kind, struct span spec, struct buf *room)
 {
     INVARIANT(room->size == 0);
     struct gateway_state state = fields_of(kind, spec);
     struct gateway_state old = gateway_state_of_labels(kind, state.labels);
-    if (!gateway_state_is_given(form == GATEWAY_AS_LABELS ? &state : &old)) {
+    if (!gateway_state_is_given(&old)) {
         return spec;
     }
-    gateway_state_fill(&state, &old);
-    return gateway_state_write(&state, form, spec, room);
-}
-
-void *gateway_message_as_labels(const ProtobufCMessage *spec)
-{
-    LOCAL_BUF(packed);
-    LOCAL_BUF(room);
-    ProtobufCMessage *copy = NULL;
-    enum gateway_kind kind =
-        spec->descriptor == &railgun__group_spec__descriptor ? GATEWAY_GROUP : GATEWAY_STREAM;
-    scan_pack(&packed, spec);
-    struct span bytes = gateway_spec_as(kind, GATEWAY_AS_LABELS, buf_span(&packed), &room);
-    return room.size != 0 && scan_unpack(bytes, spec->descriptor, NULL, &copy) == 0 ? copy : NULL;
+    fill(&state, &old);
+    return gateway_state_write(&state, spec, room);
 }
 
 void gateway_settings_replace(enum gateway_kind kind, struct span old, const char *prefix,

@@ -1,5 +1,5 @@
 /* labels_fuzz: any bytes as labels. As fields, they must leave nothing of the gateways among the
- * labels, and must stay the same on the way to labels and back. */
+ * labels, and must give the same state. */
 #include "common/base/invariant.h"
 #include "common/gateways/gateway_state.h"
 
@@ -8,21 +8,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check(enum gateway_kind kind, struct span labels)
 {
     LOCAL_BUF(fields);
-    LOCAL_BUF(room);
-    LOCAL_BUF(own);
     struct gateway_state old = gateway_state_of_labels(kind, labels);
-    struct span spec = gateway_state_write(&old, GATEWAY_AS_FIELDS, span_of(""), &fields);
+    struct span spec = gateway_state_write(&old, span_of(""), &fields);
     struct gateway_state state = gateway_state_of(kind, spec);
     struct gateway_state left = gateway_state_of_labels(kind, state.labels);
     INVARIANT(!gateway_state_is_given(&left));
     INVARIANT(gateway_state_is_given(&old) || span_equal(state.labels, labels));
     INVARIANT(gateway_state_difference(&old, &state) == NULL);
-
-    struct gateway_state back =
-        gateway_state_of(kind, gateway_spec_as(kind, GATEWAY_AS_LABELS, spec, &room));
-    gateway_state_put_labels(&back, GATEWAY_AS_FIELDS, &own);
-    INVARIANT(gateway_state_difference(&state, &back) == NULL);
-    INVARIANT(span_equal(buf_span(&own), state.labels));
+    INVARIANT(gateway_state_invalid_field(&state) == NULL);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

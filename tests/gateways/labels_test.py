@@ -1,7 +1,6 @@
 """Labels belong to users: they and the state of the gateways never change each other."""
 
 import json
-import re
 import subprocess
 from typing import Any
 from urllib.request import Request, urlopen
@@ -12,7 +11,6 @@ from kafka import admin  # type: ignore[import]
 from kafka_groups_test import administrator, spec
 from kafka_settings_test import create, partitions
 from mirror_sites import Site
-from operate_test import level, with_old_data
 
 OPTIONS = "--listen", "127.0.0.1", "--nats-port", "0", "--kafka-port", "0"
 QUEUE = {"retention": "interest", "deny_purge": True}
@@ -87,9 +85,8 @@ def label_by_http(node: Node, labels: str) -> None:
 
 def expect_labels(node: Node, labels: str) -> None:
     for what in OBJECTS:
-        shown = do(node, what, "info", "--partition=0")["spec"]["labels"]
-        own, count = re.subn(r"(?m)^(kafka\.partitions|kafka\.config|nats\.).*\n?", "", shown)
-        assert own == labels and count, (what, shown)
+        shown = do(node, what, "info", "--partition=0")["spec"].get("labels", "")
+        assert shown == labels, (what, shown)
 
 
 def change_through_gateways(node: Node, count: int) -> None:
@@ -141,27 +138,6 @@ def test_users_and_gateways_change_only_their_own(node: Node) -> None:
     expect_labels(node, "x" * 8192)
 
 
-def test_that_needs_no_new_level_and_outlasts_the_upgrade(_: Node) -> None:
-    with with_old_data(*OPTIONS[2:]) as node:
-        check_both_directions(node)
-        assert level(node) < 5
-        label_by_command(node, "team=shop")
-        before = seen(node)
-        old = {what: do(node, what, "info") for what in OBJECTS}
-        node.adminctl("cluster", "upgrade")
-        for what, info in old.items():  # a program ensures what it has read earlier, or its own
-            for labels in info["spec"]["labels"], "team=shop":
-                words = "--version", str(info["version"]), "--labels", labels
-                assert do(node, what, "ensure", *words, "--partition=0")["result"] == "unchanged"
-        expect_labels(node, "team=shop")
-        label_by_command(node, "team=other")
-        node.adminctl("down")
-        node.up()
-        assert seen(node) == before
-        change_through_gateways(node, 5)
-        expect_labels(node, "team=other")
-
-
 def test_an_update_through_nats_changes_no_other_field_of_a_native_queue(node: Node) -> None:
     node.adminctl("stream", "ensure", "native", "--retention", "acked")
     before = spec(node, "native")
@@ -183,7 +159,7 @@ def test_a_topic_can_get_its_lost_partitions_back(node: Node) -> None:
     address = (node.dir / "run/frontd-0.address").read_text().strip()
     with urlopen(f"http://{address}/v1/streams/lost", timeout=PATIENCE) as answer:
         for shown in json.load(answer)["spec"], spec(node, "lost._p0"):
-            assert (shown["labels"], shown["partitions"]) == ("kafka.partitions=3\nteam=shop", 3)
+            assert (shown["labels"], shown["partitions"]) == ("team=shop", 3)
 
 
 def test_backups_the_store_and_mirrors_keep_both(_: Node) -> None:
@@ -194,7 +170,7 @@ def test_backups_the_store_and_mirrors_keep_both(_: Node) -> None:
         prepare(node)
         label_by_command(node, "team=shop")
         streams = "topic", "topic._p1", "topic._p2", "queue-dead", "queue"
-        with with_old_data(*OPTIONS[2:]) as other:
+        with Node(*OPTIONS) as other:
             for stream in streams:
                 file = f"{node.dir}/{stream}.tar"
                 node.adminctl("stream", "backup", stream, file, "--partition=0")

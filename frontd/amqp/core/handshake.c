@@ -149,7 +149,7 @@ static void log_in(struct amqp_client *self, const struct amqp_method *method)
     self->stage = AMQP_LOGS_IN;
     self->call.on_answer = hello_answered;
     gateway_put_hello(&hello, title.size != 0 ? title : product, is_token ? &password : NULL);
-    VIEW_WRITE(&hello, hello, .reads_gateway_fields = true, .drops_copies = true);
+    VIEW_WRITE(&hello, hello, .drops_copies = true);
     gateway_ask(&self->call, 0, 0, BODY(HELLO), buf_span(&hello))->note =
         mem_strdup(STR_ESCAPE(32, method->mechanism));
 }

@@ -58,22 +58,23 @@ TEST(event_times_and_null_records_survive_every_copy)
     ck_assert(process_complained(&said, "must be empty"));
 }
 
-/* Its backup would lose fields that it does not know. */
-TEST(an_older_client_reads_the_state_of_gateways_in_labels)
+TEST(the_labels_of_gateways_become_their_fields)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     struct process said CLOSED_BY(process_release) = {0};
-    ck_assert_int_eq(SHELL("$A stream ensure a --labels k=v --set partitions=2 "
-                           "--set belongs_to_queue=true --set gateway=kafka.config.a=b && "
-                           "$A group ensure a g --labels x=y --set gateway=nats.until=7"),
+    ck_assert_int_eq(SHELL("$A stream ensure a --labels 'nats.dead_letters=true\n"
+                           "kafka.partitions=2\nkafka.config.a=b\nk=v' && "
+                           "$A group ensure a g --partition 0 --labels 'nats.until=7\nx=y'"),
                      OK);
     struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
     LOCAL_MESSAGE(Railgun__DescribeOk, stream);
     LOCAL_MESSAGE(Railgun__DescribeOk, group);
     stream = raw_describe(raw, "a", NULL);
     group = raw_describe(raw, "a", "g");
-    ck_assert_str_eq(stream->stream->spec->labels,
-                     "nats.dead_letters=true\nkafka.partitions=2\nkafka.config.a=b\nk=v");
-    ck_assert_str_eq(group->group->spec->labels, "nats.until=7\nx=y");
-    ck_assert_ptr_null(stream->stream->spec->gateway);
+    ck_assert_str_eq(stream->stream->spec->labels, "k=v");
+    ck_assert_str_eq(stream->stream->spec->gateway, "kafka.config.a=b");
+    ck_assert_uint_eq(stream->stream->spec->partitions, 2);
+    ck_assert(stream->stream->spec->belongs_to_queue);
+    ck_assert_str_eq(group->group->spec->labels, "x=y");
+    ck_assert_str_eq(group->group->spec->gateway, "nats.until=7");
 }
