@@ -6,7 +6,6 @@
 
 #include "common/base/topic.h"
 
-#define NEEDS_LEVEL   JET_UNSUPPORTED " below cluster level 5"
 #define WINDOW_MS_MAX (UINT64_C(30) * 24 * 3600 * 1000)
 
 enum { DESCRIPTION_SIZE_MAX = 4096, REPLICAS_MAX = 5, WINDOW_MS = 120000 };
@@ -41,14 +40,6 @@ const char *jet_setting_of_level_5(const struct jet_object *config)
            : jet_number(config, "rate_limit_bps") != 0              ? "rate_limit_bps"
            : span_is(jet_text(config, "replay_policy"), "original") ? "this replay_policy"
                                                                     : NULL;
-}
-
-static void check_level(struct jet_check *self, const struct jet_object *config)
-{
-    const char *setting = self->has_level ? NULL : jet_setting_of_level_5(config);
-    if (setting != NULL) {
-        refuse_if(self, true, JET_REFUSED, STR_FORMAT(128, "%s" NEEDS_LEVEL, setting));
-    }
 }
 
 /* Check each setting by itself, and read the normal form. */
@@ -87,9 +78,6 @@ void jet_check_stream(struct jet_check *self, struct jet_object *config)
               "a stream has at most 5 replicas");
     refuse_if(self, jet_ms(config, "duplicate_window") > WINDOW_MS_MAX, JET_REFUSED,
               "a duplicate_window above 30 days" JET_UNSUPPORTED);
-    refuse_if(self, !self->has_level && jet_name_is_foreign(self->name), JET_REFUSED,
-              "a name with other signs than '_', '-' and '~'" NEEDS_LEVEL);
-    check_level(self, config);
     if (self->is_pedantic) {
         uint64_t age_ms = jet_ms(config, "max_age");
         refuse_if(self,
@@ -229,7 +217,6 @@ static void check_delivery(struct jet_check *self, const struct jet_object *conf
               JET_BAD_SAMPLING, "sample_freq is no percentage");
     refuse_if(self, has_rate && jet_text(config, "deliver_subject").size == 0, JET_PULL_WITH_RATE,
               "rate_limit_bps is only for push consumers");
-    check_level(self, config);
 }
 
 /* Each of a stream's consumer_limits is also the default of its consumers. */

@@ -11,7 +11,6 @@
 struct jet_check {
     struct span name;
     struct span json; /* the configuration */
-    bool has_level;   /* 5: all nodes know all settings */
     /* Only for a consumer: */
     struct span limits; /* the consumer_limits of its stream */
     struct span old;    /* its GroupSpec; empty: it is new */
@@ -26,7 +25,8 @@ void jet_check_stream(struct jet_check *self, struct jet_object *config);
 /* Also appends the configuration with the defaults of `limits` to the empty buffer `out`. */
 void jet_check_group(struct jet_check *self, struct buf *out);
 
-/* Names a setting of this configuration that version 0.3.0 would ignore; NULL: it has none. */
+/* Return the name of a setting in this configuration that the catalogue has refused below level 5,
+ * or NULL. Only the replay of old entries needs it. */
 const char *jet_setting_of_level_5(const struct jet_object *config);
 
 #endif

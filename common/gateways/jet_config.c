@@ -266,8 +266,8 @@ static bool is_native_stream(struct span spec)
     return spec.size != 0 && gateway_setting(GATEWAY_STREAM, spec, JET_SETTING_CONFIG).size == 0;
 }
 
-/* The fields of level 4. A table stays one. A compacted stream and a native queue keep their
- * settings. */
+/* Append the fields that decide when records are removed. A table stays a table. A compacted stream
+ * and a native queue keep their settings. */
 static void removal_fields(struct buf *spec, const struct jet_object *config, struct span old)
 {
     uint64_t per_key = min_u64(jet_number(config, "max_msgs_per_subject"), PER_KEY_MAX);
@@ -281,26 +281,6 @@ static void removal_fields(struct buf *spec, const struct jet_object *config, st
         VIEW_WRITE(spec, stream_spec, .table = true, WITH(per_key, per_key),
                    WITH(tombstone_ms, duration_ms(config, "subject_delete_marker_ttl")));
     }
-}
-
-bool jet_stream_spec_lower(struct buf *spec, struct buf *problem)
-{
-    struct stream_spec_view native = stream_spec_view(buf_span(spec));
-    LOCAL_BUF(rest);
-    if (native.table) {
-        return refuse(problem, JET_REFUSED, "a bucket, max_msgs_per_subject, a rollup or a TTL",
-                      JET_NEEDS_LEVEL);
-    }
-    if (jet_traits_of(buf_span(spec)).is_sealed) {
-        return refuse(problem, JET_REFUSED, "sealed", JET_NEEDS_LEVEL);
-    }
-    if (native.refuse_when_full && has_limit(&native)) {
-        return refuse(problem, JET_REFUSED, "discard new with a limit", JET_NEEDS_LEVEL);
-    }
-    pb_append_without(&rest, buf_span(spec), STREAM_SPEC__REFUSE_WHEN_FULL);
-    buf_reset(spec);
-    pb_append_without(spec, buf_span(&rest), STREAM_SPEC__REMOVE_ACKED);
-    return true;
 }
 
 static uint64_t window_ns(const struct jet_object *config)
@@ -794,7 +774,7 @@ static void meaning_append(struct buf *out, struct span json, bool is_literal)
             continue; /* the accepted values have no effect */
         } else if (counts && span_is(member->name, "ack_wait") &&
                    (!is_literal || jet_json(&config, "backoff").size != 0)) {
-            /* version 0.3.0 has stored it rounded, from backoff or with a pause */
+            /* old consumers have stored it rounded, from backoff or with a pause */
             buf_printf(out, "ack_wait%" PRIu64, jet_ms(&config, "ack_wait"));
         } else if (counts && !span_is(member->name, "pause_until")) {
             buf_append(out, member->name);

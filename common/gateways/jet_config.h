@@ -15,8 +15,6 @@
 #include "common/gateways/jet_settings.h"
 #include "common/gateways/jet_time.h"
 
-#define JET_NEEDS_LEVEL JET_UNSUPPORTED " below cluster level 4"
-
 /* Read the settings that are kept in a specification. */
 void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct span spec);
 /* Has a client asked for `storage: memory`? Such a stream is stored like any other. */
@@ -38,9 +36,6 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
                      struct buf *problem);
 bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct span old,
                     struct buf *problem);
-/* Below level 4: take the fields of that level out of a StreamSpec of jet_stream_spec. Returns
- * false, and appends the reason, if its settings need them. */
-bool jet_stream_spec_lower(struct buf *spec, struct buf *problem);
 /* The largest ack_wait_ms of a GroupSpec. It stands for a longer ack_wait, too. */
 enum { JET_SPEC_WAIT_MS_MAX = 7 * 24 * 3600 * 1000 };
 /* Unacknowledged messages of a consumer. The state of more might not fit a mirror or a backup. */

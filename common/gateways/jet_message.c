@@ -250,8 +250,6 @@ void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, 
         } else if (name.size != 0) {
             wish_read(self, traits, stream, name, value);
             batch_header_append(headers, name, value);
-            self->header_count++;
-            self->header_bytes += name.size + value.size;
         }
     }
     self->extras.is_null &= traits->is_table && payload.size == 0;

@@ -24,8 +24,6 @@ struct jet_wishes {
     uint8_t hashes[2][32];     /* of IDs that are too long: its own, and the expected one */
     struct expect_view expect; /* `key` may have wildcards */
     unsigned conditions;
-    size_t header_count;
-    size_t header_bytes;    /* of names and values */
     bool needs_new_subject; /* the condition comes from discard_new_per_subject */
     bool rolls_up_all;
     bool is_schedule; /* see jet_schedule.h */

@@ -37,7 +37,7 @@ const struct definition TOPIC_DEFINITIONS[] = {
     {"max.compaction.lag.ms", SETTING_LONG, NEVER, "log.cleaner.max.compaction.lag.ms", .least = 1},
     {"max.decompressed.message.bytes", SETTING_INT, "2147483639", "max.decompressed.message.bytes",
      .least = 1, .most = 2147483639},
-    {"max.message.bytes", SETTING_INT, "1048588", "message.max.bytes", .least = -1}, /* 0.3.0 */
+    {"max.message.bytes", SETTING_INT, "1048588", "message.max.bytes", .least = -1},
     {"message.timestamp.after.max.ms", SETTING_LONG, NEVER, "log.message.timestamp.after.max.ms",
      .least = 0},
     {"message.timestamp.before.max.ms", SETTING_LONG, NEVER, "log.message.timestamp.before.max.ms",
@@ -72,7 +72,7 @@ const struct definition TOPIC_DEFINITIONS[] = {
     {"confluent.placement.constraints", SETTING_STRING, .words = ",",
      .why = "the cluster decides where replicas are"},
     {"confluent.", .type = SETTING_STRING},
-    {"remote.", SETTING_BOOLEAN, .words = "false,"}, /* as in 0.3.0 */
+    {"remote.", SETTING_BOOLEAN, .words = "false,"},
     {0},
 };
 

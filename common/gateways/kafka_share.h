@@ -1,4 +1,4 @@
-/* kafka_share: how Kafka's share groups, and the settings of all its groups, are kept. Level 5.
+/* kafka_share: how Kafka's share groups, and the settings of all its groups, are kept.
  *
  * A share group is one durable group in each partition's stream, with a line in its `gateway` that
  * says so. Settings may be given before the group has a partition. So they are the `gateway` of the

@@ -11,12 +11,11 @@
 #include "common/wire/settings.h"
 
 enum { KAFKA_PARTITIONS_MAX = SPEC_STREAM_PARTITIONS_LIMIT, KAFKA_NAME_SIZE_MAX = 249 };
-enum { KAFKA_PARTITIONS_MAX_AT_LEVEL_4 = 1000 };
 
-/* Level 5. This stream has no records. Its settings are those of a namespace's brokers. */
+/* This stream has no records. Its settings are those of a namespace's brokers. */
 #define KAFKA_BROKER_STREAM "__broker_settings"
 
-/* Level 5. Notes are stored like settings, but clients can neither see nor give them. */
+/* Notes are stored like settings, but clients can neither see nor give them. */
 #define KAFKA_NOTE "railgun."
 /* In each partition: */
 #define KAFKA_NOTE_NAME    KAFKA_NOTE "name"    /* of the topic, if the stream's name is mapped */

@@ -22,11 +22,11 @@ struct span kafka_txn_key(struct span id, struct buf *room)
     return buf_span(room);
 }
 
-void kafka_txn_put_ensure(struct buf *out, bool is_on_disk)
+void kafka_txn_put_ensure(struct buf *out)
 {
     VIEW_WRITE(out, ensure, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(KAFKA_TXN_TABLE),
                .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
-               WITH_MESSAGE(stream, stream_spec, .table = !is_on_disk, .per_key = 1,
+               WITH_MESSAGE(stream, stream_spec, .per_key = 1,
                             .description = span_of("The state of Kafka's transactions")));
 }
 

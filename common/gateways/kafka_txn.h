@@ -16,8 +16,8 @@ enum { KAFKA_TXN_ELSEWHERE = 1 };
 
 /* The key of an ID's row. It is the ID itself, unless that is long or reserved. */
 struct span kafka_txn_key(struct span id, struct buf *room);
-/* Append an Ensure that creates the table. From level 5 on, its keys are on disk. */
-void kafka_txn_put_ensure(struct buf *out, bool is_on_disk);
+/* Append an Ensure that creates the table. Its keys are on disk. */
+void kafka_txn_put_ensure(struct buf *out);
 /* A number that changes with each epoch, transaction and decision. */
 uint64_t kafka_txn_version(const struct kafka_txn_view *row);
 

@@ -468,14 +468,14 @@ bool pushes_is_in_spec(struct span spec)
 
 /* The topic "t" has two partitions, and the group "g" and the share group "s" use both. The
  * third stream is the table of transactions. */
-static struct catalog *catalog_make(uint32_t level)
+static struct catalog *catalog_make(void)
 {
     struct catalog *catalog = catalog_new();
     struct buf changes = {0};
     pb_append_varint(&changes, CATALOG_CHANGES__REVISION, 1);
     pb_append_varint(&changes, CATALOG_CHANGES__RESET, 1);
     size_t mode = pb_begin(&changes, CATALOG_CHANGES__MODE);
-    pb_append_varint(&changes, CATALOG_MODE__LEVEL, level);
+    pb_append_varint(&changes, CATALOG_MODE__LEVEL, CLUSTER_LEVEL_SIX);
     pb_end(&changes, mode);
     for (uint8_t i = 1; i <= 4; i++) {
         const struct uuid id = {{i}};
@@ -516,15 +516,13 @@ static struct catalog *catalog_make(uint32_t level)
     return catalog;
 }
 
-/* A bit in the first version chooses the level. */
-static struct catalog *catalog_for(struct span input)
+static struct catalog *shared_catalog(void)
 {
-    static struct catalog *catalogs[2];
-    bool is_new = input.size > 1 && (input.data[1] & 32) != 0;
-    if (catalogs[is_new] == NULL) {
-        catalogs[is_new] = catalog_make(is_new ? CLUSTER_LEVEL_FIVE : 2);
+    static struct catalog *catalog;
+    if (catalog == NULL) {
+        catalog = catalog_make();
     }
-    return catalogs[is_new];
+    return catalog;
 }
 
 static void deliver(struct kafka_consumers *consumers, uint32_t channel)
@@ -751,7 +749,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         frontd.loop = loop_new();
         frontd.requests = request_pool_new();
     }
-    frontd.catalog = catalog_for(span_make(data, size));
+    frontd.catalog = shared_catalog();
     struct session session = {.namespace_ = span_of("default"),
                               .who.verbs = ACCESS_CONSUME | ACCESS_PUB};
     struct fake_call calls[CALLS_MAX] = {0};

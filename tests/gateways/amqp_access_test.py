@@ -16,7 +16,6 @@ from kafka_test import kcat_fails
 from nats_link import Link as NatsLink
 from nats_link import is_success
 from nats_test import token_of
-from operate_test import level, with_old_data
 from pika.exceptions import AMQPError  # type: ignore[import]
 from pika.spec import Connection, Queue  # type: ignore[import]
 from rights_amqp import Link, dead_letters
@@ -260,22 +259,6 @@ def test_native_changes_of_a_queue_need_the_rights_of_their_effect(node: Node) -
     answers = {'amq.topic "a"': "ensure_ok", "amq.topic #": "needs consume", 'x\n"': "line 2"}
     for lines, words in answers.items():
         assert words in str(link.ask("ensure", stream | {"stream": {"bindings": lines}}))
-
-
-def test_a_single_node_rises_to_the_level_for_queues_rules_and_hashes(_: Node) -> None:
-    uses: list[Callable[[Node], object]] = [
-        lambda node: Link(node).channel.queue_declare("amqp-jobs"),
-        lambda node: Link(node).channel.exchange_declare("amqp-events"),
-        lambda node: user(node, "sender", "allow pub exchange:events"),
-        lambda node: bind(node, "till", "till", salted("secret"), "--hashed"),
-    ]
-    for use in uses:
-        with with_old_data("--amqp-port", "0") as node:
-            user(node, "till", "allow pub stream:sales")
-            Link(node)
-            assert level(node) < 6
-            use(node)
-            assert level(node) == 6
 
 
 if __name__ == "__main__":

@@ -7,7 +7,6 @@ from typing import Any
 
 from gateway_node import PATIENCE, Node, main, wait_for
 from jetstream_peer import SECOND, Peer
-from operate_test import level, with_old_data
 
 
 def test_values_and_objects_are_stored_listed_watched_and_deleted(node: Node) -> None:
@@ -136,19 +135,18 @@ def test_a_job_that_was_given_up_is_deleted_by_its_sequence(node: Node) -> None:
     assert ["error" in each for each in answers] == [False, False, True, True]
 
 
-def test_a_bucket_raises_a_lone_level_and_an_old_queue_changes_with_its_update(_: Node) -> None:
-    with with_old_data("--nats-port", "0") as node:
-        peer = Peer(node.address("nats"))
-        queue = {"retention": "workqueue", "discard": "new"}
-        assert "error" not in peer.api("STREAM.CREATE.queue", queue) and level(node) == 3
-        peer.api("CONSUMER.CREATE.queue.c", {"config": {"ack_policy": "explicit"}})
-        for job in "ab":
-            peer.request("queue", job)
-        peer.answer(peer.pull("queue.c", 2)[1], "+ACK")
-        assert "error" not in peer.api("STREAM.CREATE.bucket", {"max_msgs_per_subject": 1})
-        assert level(node) == 4 and peer.api("STREAM.CREATE.queue", queue)["state"]["messages"] == 2
-        assert "error" not in peer.api("STREAM.UPDATE.queue", queue)
-        wait_for(lambda: peer.api("STREAM.INFO.queue")["state"]["messages"] == 1)
+def test_an_old_queue_removes_finished_jobs_after_its_update(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    queue = {"retention": "workqueue"}
+    assert "error" not in peer.api("STREAM.CREATE.older", queue)
+    node.adminctl("stream", "set", "older", "remove_acked=false")
+    peer.api("CONSUMER.CREATE.older.c", {"config": {"ack_policy": "explicit"}})
+    for job in "ab":
+        peer.request("older", job)
+    peer.answer(peer.pull("older.c", 2)[1], "+ACK")
+    assert peer.api("STREAM.CREATE.older", queue)["state"]["messages"] == 2
+    assert "error" not in peer.api("STREAM.UPDATE.older", queue)
+    wait_for(lambda: peer.api("STREAM.INFO.older")["state"]["messages"] == 1)
 
 
 def test_questions_about_subjects_fetch_few_messages(node: Node) -> None:

@@ -5,7 +5,6 @@ from typing import Any
 from gateway_node import Node, main, wait_for
 from jetstream_peer import SECOND, Peer
 from nats_test import Raw, token_of
-from operate_test import level, with_old_data
 
 Config = dict[str, Any]
 FUTURE: Config = {"later": {"mode": "none", "parts": [{"size": 0, "on": False}], "a": ""}, "b": -1}
@@ -209,23 +208,6 @@ def test_limits_become_interest(node: Node) -> None:
     wait_for(lambda: peer.api("STREAM.INFO.turn", details)["state"].get("deleted") == [2])
     node.adminctl("stream", "ensure", "log")
     assert code(peer.api("STREAM.UPDATE.log", interest)) == 10052
-
-
-def test_only_settings_with_a_new_effect_raise_a_lone_level(_: Node) -> None:
-    limits, rate = {"max_ack_pending": 5}, {"rate_limit_bps": 8000, "deliver_subject": "to"}
-    for is_stream in True, False:
-        with with_old_data("--nats-port", "0") as node:
-            peer = Peer(node.address("nats"))
-            assert code(peer.api("STREAM.CREATE.s", {"consumer_limits": {}, "first_seq": 1})) == 0
-            assert code(consumer(peer, "s.plain", {"sample_freq": "0%"})) == 0
-            assert code(consumer(peer, "s.plain", {"replay_policy": "original"})) == 10012
-            assert level(node) == 3
-            if is_stream:
-                answer = peer.api("STREAM.CREATE.t", {"consumer_limits": limits})
-                assert answer["config"]["consumer_limits"] == limits
-            else:
-                assert consumer(peer, "s.slow", rate)["config"]["rate_limit_bps"] == 8000
-            assert level(node) == 5
 
 
 if __name__ == "__main__":

@@ -8,7 +8,6 @@ from typing import Any
 from gateway_node import Node, main, wait_for
 from jetstream_peer import SECOND, Message, Peer
 from nats_test import Raw, token_of
-from operate_test import level, with_old_data
 
 HOUR = 3600 * SECOND
 
@@ -258,14 +257,6 @@ def test_delays_and_ack_wait_may_be_longer_than_a_week(node: Node) -> None:
     delayed, held = json.loads(node.adminctl("group", "pending", "long", "c", "-o", "json"))
     assert datetime.fromisoformat(delayed["due"]) > datetime.now(UTC) + timedelta(days=30)
     assert held["deadline_in"].startswith("37 d")
-
-
-def test_an_ack_wait_above_a_week_raises_a_lone_level(_: Node) -> None:
-    with with_old_data("--nats-port", "0") as node:
-        Worker(node, "week").create("a", ack_wait=168 * HOUR)
-        assert level(node) < 5
-        Worker(node, "longer").create("a", ack_wait=169 * HOUR)
-        assert level(node) == 5
 
 
 def test_a_reset_moves_a_consumer_and_its_open_pulls(node: Node) -> None:

@@ -8,7 +8,6 @@ from typing import Any
 from gateway_node import SEED, Node, main, wait_for
 from jetstream_peer import Message, Peer
 from nats_test import INBOX, Raw, token_of
-from operate_test import level, with_old_data
 
 OF_SUBJECT = "Nats-Expected-Last-Subject-Sequence"
 
@@ -128,21 +127,19 @@ def test_a_guard_with_wildcards_finds_old_messages_and_lets_one_rival_win(node: 
         assert sorted(stored) == [0] * 19 + [30_003]
 
 
-def test_combined_guards_must_all_hold_and_raise_a_lone_level(_: Node) -> None:
-    with with_old_data("--nats-port", "0") as node:
-        limits = {"max_msgs_per_subject": 1, "discard": "new", "discard_new_per_subject": True}
-        peer = with_stream(node, "c", **limits)
-        assert [publish(peer, f"c.{word}", f"Nats-Msg-Id: {word}") for word in "ab"] == [1, 2]
-        for subject, of_a, last, last_id, outcome in (
-            ("c.c", 9, 9, "z", "wrong last sequence: 1"),
-            ("c.c", 1, 9, "z", "wrong last sequence: 2"),
-            ("c.c", 1, 2, "z", "wrong last msg ID: b"),
-            ("c.b", 1, 2, "b", "maximum messages per subject exceeded"),
-            ("c.c", 1, 2, "b", 3),
-        ):
-            lines = f"Nats-Expected-Last-Sequence: {last}", f"Nats-Expected-Last-Msg-Id: {last_id}"
-            assert publish(peer, subject, guard("c.a", of_a), *lines) == outcome
-        assert level(node) == 5
+def test_combined_guards_must_all_hold(node: Node) -> None:
+    limits = {"max_msgs_per_subject": 1, "discard": "new", "discard_new_per_subject": True}
+    peer = with_stream(node, "all", **limits)
+    assert [publish(peer, f"all.{word}", f"Nats-Msg-Id: {word}") for word in "ab"] == [1, 2]
+    for subject, of_a, last, last_id, outcome in (
+        ("all.c", 9, 9, "z", "wrong last sequence: 1"),
+        ("all.c", 1, 9, "z", "wrong last sequence: 2"),
+        ("all.c", 1, 2, "z", "wrong last msg ID: b"),
+        ("all.b", 1, 2, "b", "maximum messages per subject exceeded"),
+        ("all.c", 1, 2, "b", 3),
+    ):
+        lines = f"Nats-Expected-Last-Sequence: {last}", f"Nats-Expected-Last-Msg-Id: {last_id}"
+        assert publish(peer, subject, guard("all.a", of_a), *lines) == outcome
 
 
 def test_a_full_subject_refuses_messages(node: Node) -> None:

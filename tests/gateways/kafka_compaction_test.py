@@ -6,14 +6,13 @@ from typing import Any
 
 import kafka  # type: ignore[import]
 from gateway_node import Node, main, wait_for
-from kafka import admin, errors
+from kafka import admin
 from kafka.protocol import fetch  # type: ignore[import]
 from kafka.record import memory_records  # type: ignore[import]
-from kafka_groups_test import administrator, commit, consumer, options, refused, spec
+from kafka_groups_test import administrator, commit, consumer, options, spec
 from kafka_settings_test import create
 from kafka_test import kcat
 from kafka_wire_test import Client
-from operate_test import with_old_data
 
 COMPACT = {"cleanup.policy": "compact"}
 HOUR = 3600 * 1000
@@ -87,17 +86,13 @@ def test_the_settings_of_compaction_reach_all_partitions(node: Node) -> None:
     assert compaction(node, "native") == [3, 0, 0]
 
 
-def test_an_upgrade_does_not_begin_compaction(_: Node) -> None:
-    with with_old_data("--kafka-port", "0") as node:
-        create(node, "old", 1, COMPACT)
-        wrong, lag = errors.InvalidConfigurationError, {"max.compaction.lag.ms": "1000"}
-        assert "cluster upgrade" in refused(wrong, lambda: create(node, "new", 1, lag))
-        node.adminctl("cluster", "upgrade")
-        with administrator(node) as client:
-            client.create_partitions({"old": admin.NewPartitions(2)})
-        assert compaction(node, "old") == compaction(node, "old._p1") == [0, 0, 0]
-        alter(node, "old", {**COMPACT, **lag})
-        assert compaction(node, "old") == compaction(node, "old._p1") == [1, 1000, 24 * HOUR]
+def test_more_partitions_do_not_begin_the_compaction_of_an_old_topic(node: Node) -> None:
+    node.adminctl("stream", "ensure", "old", "--set", "gateway=kafka.config.cleanup.policy=compact")
+    with administrator(node) as client:
+        client.create_partitions({"old": admin.NewPartitions(2)})
+    assert compaction(node, "old") == compaction(node, "old._p1") == [0, 0, 0]
+    alter(node, "old", {**COMPACT, "max.compaction.lag.ms": "1000"})
+    assert compaction(node, "old") == compaction(node, "old._p1") == [1, 1000, 24 * HOUR]
 
 
 if __name__ == "__main__":

@@ -15,11 +15,10 @@ from kafka.protocol import produce  # type: ignore[import]
 from kafka.record import default_records, memory_records  # type: ignore[import]
 from kafka_fetch_test import metric
 from kafka_groups_test import administrator, refused
-from kafka_scram_test import begin, finish, last_message
 from kafka_settings_test import create
-from kafka_test import kcat, kcat_fails, stored, token_of
+from kafka_test import kcat, kcat_fails, stored
 from kafka_wire_test import Client, batch, packed
-from operate_test import get, with_old_data
+from operate_test import get
 
 MIB = 1 << 20
 ZSTD = 4
@@ -152,23 +151,6 @@ def test_a_record_that_no_frame_holds_is_an_error_for_its_readers(_: Node) -> No
         wait_for(lambda: Client(node).produce("t", batch(b"small"))[0] == 0)
         assert Client(node).produce("t", zeros(9 * MIB)) == (10, -1)
         assert int(shown(node, "t")["max.message.bytes"]) == 10 * MIB
-
-
-def test_large_batches_and_scram_wait_for_level_4(_: Node) -> None:
-    setting = {"max.message.bytes": str(10 * MIB)}
-    with with_old_data("--kafka-port", "0") as node:
-        node.adminctl("stream", "ensure", "old")
-        early = token_of(node, "user", "add", "ann", "--role", "read")
-        assert Client(node).produce("old", batch(b"raises the level to 3")) == (0, 0)
-        assert Client(node).produce("old", zeros(2 * MIB)) == (10, -1)
-        assert Client(node).produce("old", record(b"", headers=[("h", b"")] * 33)) == (10, -1)
-        wrong = errors.InvalidConfigurationError
-        assert "cluster upgrade" in refused(wrong, lambda: create(node, "new", 1, setting))
-        node.adminctl("cluster", "upgrade")
-        wait_for(lambda: Client(node).produce("old", zeros(2 * MIB)) == (0, 1))
-        client, challenge = begin(node, "ann")
-        assert "make a new token" in str(finish(client, last_message("ann", early, challenge)))
-        assert "it needs a new token" in node.log()
 
 
 def test_settings_that_cannot_take_effect_are_refused(node: Node) -> None:

@@ -4,7 +4,6 @@ import json
 
 from gateway_node import Node, main
 from jetstream_peer import SECOND, Peer
-from operate_test import level, with_old_data
 
 
 def test_keys_and_objects_have_long_names_to_which_rules_apply(node: Node) -> None:
@@ -19,8 +18,8 @@ def test_a_watcher_has_thousands_of_keys(node: Node) -> None:
     node.javascript("buckets.mjs", "filters")
 
 
-def test_many_filters_raise_a_lone_level_and_outlast_a_pause_and_a_restart(_: Node) -> None:
-    with with_old_data("--nats-port", "0") as node:
+def test_many_filters_outlast_a_pause_and_a_restart(_: Node) -> None:
+    with Node("--nats-port", "0") as node:
         peer = Peer(node.address("nats"))
         peer.api("STREAM.CREATE.wide", {"subjects": ["wide.>"]})
         filters = [f"wide.{number}.>" for number in range(2000)]
@@ -28,7 +27,6 @@ def test_many_filters_raise_a_lone_level_and_outlast_a_pause_and_a_restart(_: No
         for _attempt in range(2):
             info = peer.api("CONSUMER.CREATE.wide.c", {"config": config, "action": "create"})
             assert "error" not in info, info
-        assert level(node) == 5
         assert "error" not in peer.api("CONSUMER.PAUSE.wide.c")
         for number in 2000, 1999:
             peer.request(f"wide.{number}.a.b", "")

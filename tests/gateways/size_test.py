@@ -12,7 +12,7 @@ from kafka_settings_test import create
 from kafka_txn_operate_test import repair
 from kafka_wire_test import Client
 from mirror_sites import Site
-from operate_test import attempt, with_old_data
+from operate_test import attempt
 
 GZIP = 1
 LINES = [b"%05d " % i + b"the same words again " * 20 for i in range(1000)]
@@ -175,13 +175,6 @@ def test_each_leader_knows_the_size_also_after_a_move(_: Node) -> None:
         target = holders(first, "moved")[0] % 3 + 1
         first.adminctl("stream", "move", "moved", "--to", str(target))
         wait_for(lambda: holders(first, "moved") == [target] and kept(first, "moved") == wanted)
-
-
-def test_compressed_sizes_wait_for_level_5(_: Node) -> None:
-    with with_old_data("--kafka-port", "0") as node:
-        node.adminctl("stream", "ensure", "old")
-        assert Client(node).produce("old", batch(GZIP))[0] == 0
-        assert kept(node, "old") == (1000, PLAIN)
 
 
 if __name__ == "__main__" and enter_network():

@@ -226,8 +226,8 @@ static int compare_resources(const void *a, const void *b)
     return strcmp(or_empty(one->resource), or_empty(other->resource));
 }
 
-/* Where no ACLs are used, local clients and users from below level 5 keep the answer of version
- * 0.3.0, which is that of a Kafka without an authorizer. */
+/* Where no ACLs are used, local clients and users whose rules were saved below level 5 get the
+ * answer of a Kafka without an authorizer. */
 static struct edit_outcome describe_refusal(const struct kafka_call *call)
 {
     const struct users *users = catalog_users(call->frontd->catalog);

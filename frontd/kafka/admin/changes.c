@@ -100,10 +100,7 @@ static void change_check(struct kafka_call *call, struct change *change, enum ka
     for (int64_t i = 0; i < change->count && change->error == 0; i++) {
         char room[NAME_SIZE_MAX];
         struct span stream = kafka_partition_name(change->name, i, room);
-        if (i >= (change->version != 0 ? change->old_count : 0) &&
-            kafka_is_mapped(change->name, i) && !settings_have_notes(call->frontd)) {
-            change_refuse(call, change, KAFKA_INVALID_TOPIC, change->name, span_of(NEEDS_NOTES));
-        } else if (!kafka_allows_topic(call, need, change->name, i)) {
+        if (!kafka_allows_topic(call, need, change->name, i)) {
             change_refuse(call, change, KAFKA_TOPIC_AUTHORIZATION_FAILED, stream,
                           span_of("no role or rule allows this change"));
         } else if (need != NEED_DELETE && is_read_only(stream_named(call, stream))) {
@@ -210,10 +207,6 @@ static void ensure_broker(struct kafka_call *call, struct change *change)
     if (span_equal(buf_span(&old), change->settings)) {
         return;
     }
-    if (!settings_have_notes(call->frontd)) {
-        change_fail(change, KAFKA_INVALID_REQUEST, NEEDS_NOTES);
-        return;
-    }
     VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_STREAM),
                WITH(name, span_of(KAFKA_BROKER_STREAM)), WITH(version, change->version + 1));
     size_t spec = pb_begin(&body, ENSURE__STREAM);
@@ -232,17 +225,17 @@ static void spec_write(const struct kafka_call *call, const struct change *chang
     buf_append(&lines, index == 0 ? change->settings : span_of(""));
     if (is_new || change->count == change->old_count) {
         kafka_settings_to_limits(change->settings, spec);
-        settings_to_compaction(call->frontd, change->settings,
-                               kafka_first_stream(call, change->name), stream, spec);
+        settings_to_compaction(change->settings, kafka_first_stream(call, change->name), stream,
+                               spec);
     }
-    if (is_new && settings_have_notes(call->frontd)) {
+    if (is_new) {
         factor_to_spec(call->frontd, stream, change->factor, spec);
         kafka_notes_add(&lines, change->name, index, change->factor,
                         change->brokers != NULL ? change->brokers[index] : span_of(""));
     }
     if (index == 0) {
         kafka_settings_to_first(buf_span(&lines), old_spec, change->count, spec);
-    } else if (is_new && settings_have_notes(call->frontd)) {
+    } else if (is_new) {
         kafka_lines_to_spec(buf_span(&lines), old_spec, spec);
     }
 }
@@ -354,9 +347,6 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
         read(call, change);
         if (change->count < 1 || change->count > KAFKA_PARTITIONS_MAX) {
             change_fail(change, KAFKA_INVALID_PARTITIONS, "a topic has 1 to 10,000 partitions");
-        } else if (change->count > KAFKA_PARTITIONS_MAX_AT_LEVEL_4 &&
-                   !settings_have_notes(call->frontd)) {
-            change_fail(change, KAFKA_INVALID_PARTITIONS, NEEDS_NOTES);
         }
         room -= change->error == 0 ? change->count : 1;
         if (change->resource != RESOURCE_BROKER && change->resource != RESOURCE_GROUP) {
@@ -484,7 +474,7 @@ static void setting_apply(struct kafka_call *call, struct change *change,
         (lacks_value && change->resource != 0)) {
         change_refuse(call, change, KAFKA_INVALID_REQUEST, wish->name,
                       span_of("the value is null, or the operation is unknown"));
-    } else if (!settings_change(call->frontd, settings, wish, &why)) {
+    } else if (!settings_change(settings, wish, &why)) {
         change_refuse(call, change,
                       wish->is_of_broker ? KAFKA_INVALID_REQUEST : KAFKA_INVALID_CONFIG, wish->name,
                       buf_span(&why));
@@ -536,7 +526,7 @@ static int64_t assignments_read(struct kafka_call *call, struct change *change, 
 {
     int64_t count = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
-    bool is_kept = count > 0 && change->error == 0 && settings_have_notes(call->frontd);
+    bool is_kept = count > 0 && change->error == 0;
     change->brokers = is_kept ? KAFKA_NEW(call, from + count, struct span) : NULL;
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
         int64_t index = i;
@@ -597,7 +587,7 @@ static void create_read(struct kafka_call *call, struct change *change)
     change->old_count = 1;
     if (factor == 0 || factor < -1) {
         change_fail(change, KAFKA_INVALID_REPLICATION_FACTOR, "the factor must be above 0, or -1");
-    } else if (factor > 0 && assigned <= 0 && settings_have_notes(call->frontd)) {
+    } else if (factor > 0 && assigned <= 0) {
         change->factor = factor < KAFKA_FACTOR_MAX ? factor : KAFKA_FACTOR_MAX;
     }
 }

@@ -297,7 +297,7 @@ static void describe_resource(struct kafka_call *call, int64_t wants_synonyms)
     size_t begin = kafka_begin_array(&call->out);
     if (first != NULL) {
         LOCAL_BUF(settings);
-        settings_in_effect(call->frontd, first, &settings);
+        settings_in_effect(first, &settings);
         find_differing(&listing, call->frontd, first);
         topic_write(&listing, call->frontd, buf_span(&settings), factor_shown(call->frontd, first));
     } else if (error == 0 && type == RESOURCE_GROUP) {

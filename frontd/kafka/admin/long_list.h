@@ -1,5 +1,5 @@
 /* long_list: the stored form of a setting that lists replicas. That of a large topic would not fit
- * into a stream's specification, so it is packed. Level 5. */
+ * into a stream's specification, so it is packed. */
 #ifndef FRONTD_KAFKA_ADMIN_LONG_LIST_H
 #define FRONTD_KAFKA_ADMIN_LONG_LIST_H
 

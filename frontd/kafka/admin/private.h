@@ -9,7 +9,6 @@
 /* --- settings.c --- */
 
 enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
-#define NEEDS_NOTES "this needs `adminctl cluster upgrade` to level 5"
 
 struct setting_wish {
     struct span stored; /* all lines before the request */
@@ -20,11 +19,8 @@ struct setting_wish {
     bool is_of_group;
 };
 
-/* Does the level allow notes (kafka_topic.h), and settings of brokers? */
-bool settings_have_notes(const struct frontd *frontd);
 /* Change a line. If that is refused, returns false with the reason in the empty buffer `why`. */
-bool settings_change(const struct frontd *frontd, struct buf *settings,
-                     const struct setting_wish *wish, struct buf *why);
+bool settings_change(struct buf *settings, const struct setting_wish *wish, struct buf *why);
 /* Returns NULL if the lines fit together, else the reason. What `stored` has already may stay. */
 const char *settings_conflict(struct span stored, struct span settings, bool is_of_broker);
 /* A broker is named by its number. The empty name stands for all. */
@@ -40,13 +36,11 @@ void settings_own(struct span settings, struct buf *out);
 /* The reverse: add inherited settings and notes. `old` is NULL for a new topic. */
 void settings_complete(const struct kafka_call *call, const struct span *old, struct buf *settings);
 /* Like kafka_settings_of, without the promises that only an earlier release or a mirror took. */
-void settings_in_effect(const struct frontd *frontd, const struct catalog_stream *first,
-                        struct buf *out);
+void settings_in_effect(const struct catalog_stream *first, struct buf *out);
 /* Append the fields of a StreamSpec for compaction. `first` is the topic's first stream, and
  * `stream` the partition's. Both may be NULL. */
-void settings_to_compaction(const struct frontd *frontd, struct span settings,
-                            const struct catalog_stream *first, const struct catalog_stream *stream,
-                            struct buf *spec);
+void settings_to_compaction(struct span settings, const struct catalog_stream *first,
+                            const struct catalog_stream *stream, struct buf *spec);
 
 /* --- configs.c --- */
 

@@ -70,8 +70,6 @@ static void reassignment_read(struct kafka_call *call, struct span topic, bool m
     } else if (!may_change_factor && wanted->factor != factor_shown(call->frontd, stream)) {
         refuse(partition, KAFKA_INVALID_REPLICATION_FACTOR,
                "the request does not allow another factor");
-    } else if (!settings_have_notes(call->frontd)) {
-        refuse(partition, KAFKA_INVALID_REQUEST, NEEDS_NOTES);
     }
 }
 

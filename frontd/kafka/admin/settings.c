@@ -5,31 +5,12 @@
 
 #include "common/base/label.h"
 
-#include "frontd/kafka/core/limits.h"
 #include "frontd/kafka/admin/long_list.h"
 #include "frontd/kafka/groups/group_settings.h"
 
 enum { SETTINGS_SIZE_MAX = 8192 };
 
-static bool can_compact(const struct frontd *frontd)
-{
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FOUR;
-}
-
-bool settings_have_notes(const struct frontd *frontd)
-{
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
-}
-
 /* --- one line --- */
-
-static bool needs_level_4(const struct frontd *frontd, struct span name, struct span value)
-{
-    uint64_t number = 0;
-    return str_to_u64(value, &number) == 0 &&
-           ((span_is(name, "max.message.bytes") && number > kafka_message_bytes_most(frontd)) ||
-            (span_is(name, "max.compaction.lag.ms") && number != INT64_MAX));
-}
 
 static bool has_line(struct span settings, struct span name, struct span value)
 {
@@ -38,8 +19,8 @@ static bool has_line(struct span settings, struct span name, struct span value)
 }
 
 /* Returns like definition_apply, with the value as it is stored. */
-static bool value_make(const struct frontd *frontd, const struct definition *row,
-                       struct span settings, const struct setting_wish *wish, struct buf *out)
+static bool value_make(const struct definition *row, struct span settings,
+                       const struct setting_wish *wish, struct buf *out)
 {
     LOCAL_BUF(room);
     struct span old = span_of(row->fallback != NULL ? row->fallback : "");
@@ -53,14 +34,13 @@ static bool value_make(const struct frontd *frontd, const struct definition *row
     if (!definition_apply(row, long_list_unpack(old, &room), wish->operation, wish->value, out)) {
         return false;
     }
-    if (row->type == SETTING_LIST && settings_have_notes(frontd)) {
+    if (row->type == SETTING_LIST) {
         long_list_pack(out);
     }
     return true;
 }
 
-bool settings_change(const struct frontd *frontd, struct buf *settings,
-                     const struct setting_wish *wish, struct buf *why)
+bool settings_change(struct buf *settings, const struct setting_wish *wish, struct buf *why)
 {
     const struct definition *row =
         wish->is_of_broker
@@ -77,10 +57,8 @@ bool settings_change(const struct frontd *frontd, struct buf *settings,
                                                 : "this is not the name of a setting");
         return false;
     }
-    if (!value_make(frontd, row, buf_span(settings), wish, &value)) {
+    if (!value_make(row, buf_span(settings), wish, &value)) {
         buf_append(why, buf_span(&value));
-    } else if (!can_compact(frontd) && needs_level_4(frontd, wish->name, buf_span(&value))) {
-        buf_append_text(why, "this value needs `adminctl cluster upgrade` to level 4");
     } else if (!has_line(buf_span(settings), wish->name, buf_span(&value))) {
         struct span text = buf_span(&value);
         label_replace(settings, wish->name, &text);
@@ -209,39 +187,42 @@ void settings_complete(const struct kafka_call *call, const struct span *old, st
             label_append(settings, "", name, value);
         }
     }
-    if (settings_have_notes(call->frontd) && label_of(*old, KAFKA_NOTE_TIME_TYPE).size == 0 &&
+    if (label_of(*old, KAFKA_NOTE_TIME_TYPE).size == 0 &&
         has_append_time(*old) != has_append_time(buf_span(settings))) {
         label_append(settings, "", span_of(KAFKA_NOTE_TIME_TYPE),
                      span_of(has_append_time(*old) ? "LogAppendTime" : "CreateTime"));
     }
 }
 
-void settings_in_effect(const struct frontd *frontd, const struct catalog_stream *first,
-                        struct buf *out)
+/* Does this setting promise a compaction within a finite time? */
+static bool promises_compaction(struct span name, struct span value)
+{
+    uint64_t ms = 0;
+    return span_is(name, "max.compaction.lag.ms") && str_to_u64(value, &ms) == 0 && ms != INT64_MAX;
+}
+
+void settings_in_effect(const struct catalog_stream *first, struct buf *out)
 {
     LOCAL_BUF(stored);
-    bool lacks_compaction = !can_compact(frontd) || (kafka_is_compacted(first) &&
-                                                     stream_spec_view(first->spec).per_key == 0);
+    bool lacks_compaction = kafka_is_compacted(first) && stream_spec_view(first->spec).per_key == 0;
     kafka_settings_of(first->spec, &stored);
     for (struct span rest = buf_span(&stored), name, value; label_next(&rest, &name, &value);) {
         const struct definition *row = definition_find(TOPIC_DEFINITIONS, name);
         bool is_refused =
             row != NULL && row->why != NULL && !definition_list_has(span_of(row->words), value);
-        if (!is_refused && !(lacks_compaction && span_is(name, "max.compaction.lag.ms") &&
-                             needs_level_4(frontd, name, value))) {
+        if (!is_refused && !(lacks_compaction && promises_compaction(name, value))) {
             label_append(out, "", name, value);
         }
     }
 }
 
-void settings_to_compaction(const struct frontd *frontd, struct span settings,
-                            const struct catalog_stream *first, const struct catalog_stream *stream,
-                            struct buf *spec)
+void settings_to_compaction(struct span settings, const struct catalog_stream *first,
+                            const struct catalog_stream *stream, struct buf *spec)
 {
     struct stream_spec_view old = stream_spec_view(stream != NULL ? stream->spec : span_of(""));
     /* More partitions do not begin the compaction of an older topic. */
     bool stays_off = stream == NULL && first != NULL && stream_spec_view(first->spec).per_key == 0;
-    if (!can_compact(frontd) || old.table || stays_off) {
+    if (old.table || stays_off) {
         return;
     }
     if ((kafka_policy_of(settings) & 1) != 0) {

@@ -76,7 +76,7 @@ static enum kafka_error error_of(int error)
     case ERR_QUOTA:
     case ERR_TOO_LARGE:
         return KAFKA_POLICY_VIOLATION;
-    case ERR_UNSUPPORTED: /* the level is too low */
+    case ERR_UNSUPPORTED:
         return KAFKA_UNSUPPORTED_VERSION;
     default:
         return kafka_error_of(error) == KAFKA_INVALID_REQUEST ? KAFKA_INVALID_REQUEST

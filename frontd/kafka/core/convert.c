@@ -150,7 +150,7 @@ static void finish_plain(struct kafka_conversion *self, size_t begin, struct buf
     }
     if (self->error == KAFKA_OK && rules->sets_timers) {
         make_timers(self, begin);
-    } else if (self->error == KAFKA_OK && rules->shares_size) {
+    } else if (self->error == KAFKA_OK) {
         share_size(self, begin, room);
     }
 }

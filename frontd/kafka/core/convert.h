@@ -23,7 +23,6 @@ struct kafka_rules {
     bool may_be_old;  /* in format 0 or 1 */
     bool marks_times; /* each record gets `shows_stored_time` */
     bool shows_stored_time;
-    bool shares_size;     /* the records count what Kafka would store */
     bool compresses_anew; /* Kafka would */
     bool may_pack;
     bool sets_timers;

@@ -21,11 +21,9 @@ static struct catalog_repair_view repair_of(const struct catalog_stream *stream)
     return catalog_repair_view(catalog_stream_view(stream->message).repair);
 }
 
-int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *stream)
+int64_t kafka_epoch(const struct catalog_stream *stream)
 {
-    return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR
-               ? first_epoch(stream) + (int64_t) repair_of(stream).count
-               : -1;
+    return first_epoch(stream) + (int64_t) repair_of(stream).count;
 }
 
 /* This node may not have heard of the last repair yet. Higher epochs never come: they were those of
@@ -50,11 +48,10 @@ int64_t kafka_continued_at(const struct catalog_stream *stream)
                              : (int64_t) stream_spec_view(stream->spec).restored_end - 1;
 }
 
-int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stream *stream,
-                        int64_t epoch)
+int64_t kafka_epoch_end(const struct catalog_stream *stream, int64_t epoch)
 {
     int64_t repairs = (int64_t) repair_of(stream).count;
-    int64_t present = kafka_epoch(call, stream);
+    int64_t present = kafka_epoch(stream);
     if ((epoch < KAFKA_EPOCH_OWN_MIN && epoch < first_epoch(stream)) || epoch >= present) {
         return INT64_MAX;
     }
@@ -104,7 +101,7 @@ void kafka_offset_for_epoch(struct kafka_call *call)
         if (stream != NULL && kafka_check_epoch(partition)) {
             int64_t wanted = partition->wanted_epoch;
             bool is_unknown = wanted < 0 || is_next_epoch(partition, wanted);
-            partition->offset = is_unknown ? -1 : kafka_epoch_end(call, stream, wanted);
+            partition->offset = is_unknown ? -1 : kafka_epoch_end(stream, wanted);
             kafka_partition_ask_ends(call, partition, on_end_known);
         }
     }

@@ -13,14 +13,13 @@ struct kafka_partition;
 /* Lower epochs come with offsets that were copied from Kafka, and say nothing about our records. */
 enum { KAFKA_EPOCH_OWN_MIN = 1 << 20 };
 
-/* -1 below level 4: gateways of version 0.2.0 know no epochs. */
-int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *stream);
+/* The present leader epoch of the partition with this stream. */
+int64_t kafka_epoch(const struct catalog_stream *stream);
 /* Call it after kafka_partition_begin. If the client already knows the next epoch, it must
  * ask again: returns false, with partition->error set. */
 bool kafka_check_epoch(struct kafka_partition *partition);
 /* From which offset on may the stream have other records than in this epoch? INT64_MAX: none. */
-int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stream *stream,
-                        int64_t epoch);
+int64_t kafka_epoch_end(const struct catalog_stream *stream, int64_t epoch);
 /* The offset at which the stream went on after its last restore or repair. -1: it had none. */
 int64_t kafka_continued_at(const struct catalog_stream *stream);
 

@@ -23,7 +23,7 @@ enum kafka_error kafka_error_of(int error)
         return KAFKA_TOPIC_AUTHORIZATION_FAILED;
     case ERR_QUOTA:
         return KAFKA_POLICY_VIOLATION;
-    case ERR_UNSUPPORTED: /* the level is too low */
+    case ERR_UNSUPPORTED:
         return KAFKA_UNSUPPORTED_FOR_MESSAGE_FORMAT;
     case ERR_STALE_DELIVERY:
         return KAFKA_INVALID_TXN_STATE;

@@ -56,7 +56,7 @@ static bool is_reused(struct kafka_call *call, const struct kafka_partition *par
     struct kafka_client *client = open_call_of(call)->client;
     uint64_t seen = (uintptr_t) hash64_get(client->seen, partition->known->seen_key);
     if ((int32_t) (seen - (uint64_t) partition->offset) < 0 ||
-        partition->offset <= kafka_epoch_end(call, stream, (int64_t) (seen >> 32)) ||
+        partition->offset <= kafka_epoch_end(stream, (int64_t) (seen >> 32)) ||
         kafka_continued_at(stream) < 0) {
         return false;
     }
@@ -157,7 +157,7 @@ bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition
         hash64_get(open_call_of(call)->client->seen, known->seen_key) != NULL) {
         kafka_note_rewind(call, stream);
     }
-    if (partition->offset > kafka_epoch_end(call, stream, partition->client_epoch)) {
+    if (partition->offset > kafka_epoch_end(stream, partition->client_epoch)) {
         partition->error = KAFKA_FENCED_LEADER_EPOCH;
     } else if (is_reused(call, partition, stream)) {
         partition->error = KAFKA_OFFSET_OUT_OF_RANGE;

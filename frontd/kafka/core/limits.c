@@ -15,28 +15,22 @@ enum {
     LOG_OVERHEAD = 12, /* Kafka's default is 1 MiB and these bytes */
 };
 
-static bool has_large_limits(const struct frontd *frontd)
-{
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FOUR;
-}
-
 /* A native client must be able to get each record in a frame. */
 static uint64_t large_bytes(const struct settings *settings)
 {
     return min_u64(LARGE_BATCH_BYTES, settings->frame_bytes_max - FRAME_OVERHEAD);
 }
 
-uint64_t kafka_message_bytes_most(const struct frontd *frontd)
+/* The highest max.message.bytes that can take effect. */
+static uint64_t message_bytes_most(const struct frontd *frontd)
 {
-    return max_u64(frontd->settings->record_bytes_max,
-                   has_large_limits(frontd) ? large_bytes(frontd->settings) : 0);
+    return max_u64(frontd->settings->record_bytes_max, large_bytes(frontd->settings));
 }
 
 uint64_t kafka_message_bytes(const struct frontd *frontd, const struct catalog_stream *stream)
 {
     uint64_t own = stream != NULL ? stream_spec_view(stream->spec).record_max_bytes : 0;
-    return own != 0 ? min_u64(own, kafka_message_bytes_most(frontd))
-                    : frontd->settings->record_bytes_max;
+    return own != 0 ? min_u64(own, message_bytes_most(frontd)) : frontd->settings->record_bytes_max;
 }
 
 uint64_t kafka_message_bytes_default(const struct frontd *frontd)
@@ -49,7 +43,7 @@ static void limit_sizes(struct kafka_rules *rules, const struct frontd *frontd,
 {
     const struct settings *settings = frontd->settings;
     uint64_t message_bytes = kafka_message_bytes(frontd, stream);
-    if (has_large_limits(frontd) && sent_bytes <= message_bytes + LOG_OVERHEAD) {
+    if (sent_bytes <= message_bytes + LOG_OVERHEAD) {
         rules->bytes_max = max_u64(settings->batch_bytes_max, large_bytes(settings));
         return;
     }
@@ -57,9 +51,7 @@ static void limit_sizes(struct kafka_rules *rules, const struct frontd *frontd,
     rules->native.batch_bytes_max = rules->bytes_max = settings->batch_bytes_max;
     rules->native.records_max = (uint32_t) settings->batch_records_max;
     rules->native.record_bytes_max = min_u64(settings->record_bytes_max, message_bytes);
-    rules->too_large = has_large_limits(frontd)
-                           ? "the batch is larger than the topic's max.message.bytes"
-                           : "larger records and more headers need `adminctl cluster upgrade`";
+    rules->too_large = "the batch is larger than the topic's max.message.bytes";
 }
 
 /* The value of a setting message.timestamp.*.max.ms, or of the older one for both directions. */
@@ -113,7 +105,6 @@ struct kafka_rules kafka_rules_of(const struct kafka_call *call,
 {
     struct span settings = partition->settings;
     unsigned codec = kafka_records_codec(partition->records);
-    bool has_level = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
     struct kafka_rules rules = {
         .record_bytes_max = codec != PACKED_NONE ? unpacked_record_bytes_max(settings) : UINT64_MAX,
         .times = allowed_times(partition),
@@ -121,10 +112,8 @@ struct kafka_rules kafka_rules_of(const struct kafka_call *call,
         .may_be_old = call->in.version < 3,
         .marks_times = partition->gives_append_time != partition->has_append_time,
         .shows_stored_time = partition->gives_append_time,
-        .shares_size = has_level,
         .compresses_anew = kafka_compresses_anew(settings, codec),
-        .may_pack =
-            has_level && codec != PACKED_NONE && stream != NULL && keeps_packed(stream, settings),
+        .may_pack = codec != PACKED_NONE && stream != NULL && keeps_packed(stream, settings),
     };
     if (stream != NULL && kafka_is_for_timers(stream)) {
         rules.sets_timers = true;

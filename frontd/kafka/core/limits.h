@@ -6,8 +6,6 @@
 #include "frontd/kafka/core/convert.h"
 #include "frontd/kafka/core/partitions.h"
 
-/* The highest max.message.bytes that can take effect now. */
-uint64_t kafka_message_bytes_most(const struct frontd *frontd);
 /* The max.message.bytes that is in effect. Without a stream: the default. */
 uint64_t kafka_message_bytes(const struct frontd *frontd, const struct catalog_stream *stream);
 

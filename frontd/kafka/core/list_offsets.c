@@ -46,7 +46,7 @@ static void search(struct kafka_call *call, struct kafka_partition *partition, u
     kafka_ask_as_server(call, BODY(READ), read, on_searched, partition);
 }
 
-/* The logd of version 0.2.0 does not search, but sends all records. */
+/* Look for the wanted time in a page of records, and ask for the next page if it is not there. */
 static void on_searched(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct read_ok_view ok = read_ok_view(answer->body);

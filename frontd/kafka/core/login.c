@@ -182,8 +182,8 @@ static const char PLAIN_REFUSAL[] =
     "or revoked, or it came without TLS";
 static const char SCRAM_REFUSAL[] =
     "the password must be a token (rgt1...) of this user, or be bound to this name; it is wrong, "
-    "expired or revoked, or it came without TLS. If it is a token from version 0.2.0, make a new "
-    "token at level 4 or above";
+    "expired or revoked, or it came without TLS. A token that was made below cluster level 4 "
+    "cannot use SCRAM: make a new token";
 
 static const struct sasl_mechanism MECHANISMS[] = {
     {"PLAIN", take_plain, PLAIN_REFUSAL, 0},

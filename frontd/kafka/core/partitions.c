@@ -130,7 +130,7 @@ const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions
         return NULL;
     }
     take_settings(partition, partition->index == 0 ? stream : kafka_first_stream(call, topic));
-    partition->epoch = kafka_epoch(call, stream);
+    partition->epoch = kafka_epoch(stream);
     buf_reset(&call->kafka->scratch);
     pb_append_bytes(&call->kafka->scratch, READ__STREAM, stream->name);
     return stream;

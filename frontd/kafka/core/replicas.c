@@ -240,7 +240,7 @@ void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, 
         error == KAFKA_OK) {
         error = KAFKA_REPLICA_NOT_AVAILABLE;
     }
-    int64_t epoch = stream != NULL ? kafka_epoch(call, stream) : -1;
+    int64_t epoch = stream != NULL ? kafka_epoch(stream) : -1;
     KAFKA_WRITE(out, PUT(I16, error), PUT(I32, index), PUT(I32, leader),
                 PUT(I32, epoch, .since = is_for_page ? 0 : 7));
     write_lists(out, &self, is_for_page);

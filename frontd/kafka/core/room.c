@@ -155,11 +155,9 @@ static void step(struct wheel_timer *timer, void *ud)
     struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
     uint64_t asks_max = self->asks + STEP_ASKS;
-    /* Below level 4, and without most voters, the catalogue may not show all members. */
+    /* Without most voters, the catalogue may not show all members. */
     bool goes_on = frontd->logd != NULL && !to_logd_is_cut_off(frontd->logd) &&
-                   catalog_is_known(frontd->catalog) &&
-                   catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FOUR &&
-                   (self->cursor != 0 || begin_walk(self));
+                   catalog_is_known(frontd->catalog) && (self->cursor != 0 || begin_walk(self));
     self->has_failed |= !goes_on && self->cursor != 0;
     for (unsigned i = 0; goes_on && i < STEP_GROUPS && self->asks < asks_max; i++) {
         const struct catalog_group *group =

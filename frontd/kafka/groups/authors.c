@@ -13,11 +13,6 @@
 #define SENDER     KAFKA_GROUP_PREFIX "dead_topic_author"
 #define DEAD_TOPIC KAFKA_GROUP_PREFIX SHARE_DEAD_TOPIC
 
-bool authors_have_level(const struct kafka_call *call)
-{
-    return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_AMEND;
-}
-
 /* An empty value removes the line. */
 static void set_line(struct buf *lines, const char *name, struct span value)
 {

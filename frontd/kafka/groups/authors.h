@@ -7,14 +7,12 @@
  * - The *sender*, who chose the dead-letter topic, needs `consume`. Otherwise the stream's records
  *   do not go there.
  *
- * A user who has the right in all streams is not named. Below level 6, only such users give
- * settings, because older nodes would not look at the names. */
+ * A user who has the right in all streams is not named. */
 #ifndef FRONTD_KAFKA_GROUPS_AUTHORS_H
 #define FRONTD_KAFKA_GROUPS_AUTHORS_H
 
 #include "frontd/kafka/core/call.h"
 
-bool authors_have_level(const struct kafka_call *call);
 /* Add the names to the lines that this client gives to the group. */
 void authors_note(const struct kafka_call *call, struct span native, struct buf *lines);
 /* Add the names that are stored, for a change that leaves all settings as they are. */

@@ -33,7 +33,7 @@ static bool is_copied(struct closed_topics *self)
 /* The partitions of a topic are frozen and promoted together. */
 static bool is_closed(struct closed_topics *self, const struct catalog_stream *first)
 {
-    if (first == NULL || !handover_is_level_5(self->call->frontd)) {
+    if (first == NULL) {
         return false;
     }
     struct stream_spec_view spec = stream_spec_view(first->spec);

@@ -2,7 +2,7 @@
  * A topic is *closed* for a group from the start of a freeze on, and while both follow a mirror's
  * source. A Fetch names no group, and clients read far ahead, so only a rebalance stops a member:
  * it commits, and gets an assignment without these topics. The group's roster tells a freeze what
- * the members still hold. Below level 5, no topic is closed.
+ * the members still hold.
  * The partitions in which the group is paused (pauses.h) are withheld in the same way. */
 #ifndef FRONTD_KAFKA_GROUPS_CLOSED_H
 #define FRONTD_KAFKA_GROUPS_CLOSED_H

@@ -165,20 +165,18 @@ static int sender_find(struct kafka_call *call, struct heartbeat *self,
                        struct kafka_member **ret_member)
 {
     struct coordinator *coordinator = groups_coordinator(call);
-    bool may_mix = handover_is_level_5(call->frontd);
     int error = groups_check_member(call, &self->who);
     if (error != 0) {
         return error;
     }
     error = incremental_find(coordinator, &self->who, ret_member);
-    if (error == KAFKA_GROUP_ID_NOT_FOUND && may_mix) {
+    if (error == KAFKA_GROUP_ID_NOT_FOUND) {
         mixed_upgrade(coordinator, self->who.group, &(struct topic_finder){find_any, &self->closed},
                       loop_now_ms(call->frontd->loop));
         error = incremental_find(coordinator, &self->who, ret_member);
     }
     if (error == KAFKA_GROUP_ID_NOT_FOUND) {
-        self->problem = may_mix ? "the classic members of the group need their own assignor"
-                                : "the group has classic members, and mixing needs cluster level 5";
+        self->problem = "the classic members of the group need their own assignor";
     } else if (error == 0 && *ret_member == NULL) {
         self->join.empty_generation = handover_begin(groups_handover(call), self->who.group);
     }

@@ -233,8 +233,7 @@ static void offers_expire(struct coordinator *self, uint64_t now_ms)
 }
 
 static int join_error(const struct coordinator *self, const struct group_caller *who,
-                      const struct group_join *join, const struct kafka_member *member,
-                      bool may_mix)
+                      const struct group_join *join, const struct kafka_member *member)
 {
     const struct kafka_group *group = coordinator_find(self, who->group);
     if (who->group.size == 0) {
@@ -247,7 +246,7 @@ static int join_error(const struct coordinator *self, const struct group_caller 
     if (join->type.size == 0 || join->protocol_count == 0 ||
         join->protocol_count > COORDINATOR_PROTOCOLS_MAX ||
         (group != NULL && (!shares_protocol(group, join, member) ||
-                           (group->is_incremental && !(may_mix && mixed_takes(join)))))) {
+                           (group->is_incremental && !mixed_takes(join))))) {
         return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     }
     size_t bytes = self->bytes + join_size(join);
@@ -281,7 +280,7 @@ void coordinator_join(struct coordinator *self, const struct group_caller *who,
     wanted.instance = member != NULL ? member->join.instance : who->instance;
     wanted.rebalance_ms = join->rebalance_ms > 0 ? join->rebalance_ms : join->session_ms;
     bool is_new = who->member.size == 0 || (member == NULL && offer_remove(self, who->member));
-    int error = join_error(self, who, &wanted, member, waiter->topics != NULL);
+    int error = join_error(self, who, &wanted, member);
     if (!is_new && error != KAFKA_INVALID_SESSION_TIMEOUT && identity_error(member, who) != 0) {
         error = identity_error(member, who);
     }

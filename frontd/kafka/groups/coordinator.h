@@ -39,7 +39,7 @@ struct group_waiter {
      * stay. */
     bool hides_leader;
     const char *new_id;                /* with MEMBER_ID_REQUIRED; valid during the call */
-    const struct topic_finder *topics; /* of a join; NULL: protocols may not be mixed (mixed.h) */
+    const struct topic_finder *topics; /* for a join to an incremental group (mixed.h) */
 };
 
 struct named_bytes {

@@ -45,7 +45,7 @@ struct empty_group empty_find(const struct frontd *frontd, struct span namespace
     uint32_t last = roster.generation != 0
                         ? roster.generation
                         : roster_find(frontd, namespace_, span_of(NAMESPACE_ROSTER)).generation;
-    bool is_known = roster.kind != KIND_DELETED && handover_is_level_5(frontd);
+    bool is_known = roster.kind != KIND_DELETED;
     return (struct empty_group){
         .generation = last != 0 ? (int32_t) (last % INT32_MAX) + 1 : 0,
         /* the others have offsets from native consumers, a backup or an earlier release */

@@ -1,4 +1,4 @@
-/* empty: what the catalogue remembers of a group without members, from level 5 on.
+/* empty: what the catalogue remembers of a group without members.
  *
  * Its roster stays, with the kind and the last generation, so that the next members begin above
  * that. Even DeleteGroups leaves the generation. A roster is removed when its group has no offsets

@@ -171,9 +171,7 @@ void group_settings_put(struct span name, struct span stored, struct buf *spec)
 
 bool group_settings_may_change(struct kafka_call *call, struct span native)
 {
-    return authors_have_level(call)
-               ? kafka_may_by_name(call, NEED_CONFIGURE_GROUP, native)
-               : kafka_may_in(call, NEED_CONFIGURE_GROUP, span_of("#"), native);
+    return kafka_may_by_name(call, NEED_CONFIGURE_GROUP, native);
 }
 
 /* The owner of a stream can create a group of any name there. That must not show it the dead-letter
@@ -232,9 +230,7 @@ static bool may_send(struct kafka_call *call, struct span name, struct span topi
         return true;
     }
     return kafka_allows_topic(call, NEED_WRITE, topic, 0) &&
-           (authors_have_level(call)
-                ? kafka_allows_group(call, NEED_CONSUME, native)
-                : kafka_allows_in(call, NEED_CONSUME_ALL, span_of("#"), native));
+           kafka_allows_group(call, NEED_CONSUME, native);
 }
 
 static const char *dead_topic_problem(struct kafka_call *call, struct span name, struct span topic)
@@ -263,9 +259,6 @@ const char *group_settings_problem(struct kafka_call *call, struct span name, st
     struct span topic = group_setting(stored, SHARE_DEAD_TOPIC);
     struct span reset;
     uint64_t age_ms = 0;
-    if (!share_has_level(call)) {
-        return "settings of groups need `adminctl cluster upgrade` to level 5";
-    }
     if (label_find(settings, span_of(SHARE_RESET), &reset) && !span_is(reset, "earliest") &&
         !span_is(reset, "latest") && !group_setting_age(reset, &age_ms)) {
         return SHARE_RESET ": the value must be earliest, latest, or like by_duration:PT1H";

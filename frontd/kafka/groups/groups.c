@@ -58,9 +58,6 @@ int groups_check(struct kafka_call *call, struct span group, struct span *ret_na
     if (!catalog_is_known(call->frontd->catalog)) {
         return KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     }
-    if (!handover_is_level_5(call->frontd) && kafka_group_is_long(group)) {
-        return KAFKA_INVALID_GROUP_ID;
-    }
     if (!coordinator_of(call, group)->is_self) {
         handover_drop(groups_handover(call), group);
         return KAFKA_NOT_COORDINATOR;
@@ -79,7 +76,8 @@ int groups_check_for(struct kafka_call *call, enum kafka_need need, struct span 
                : error;
 }
 
-/* Version 0.3.0 answers as if a hidden group did not exist, and its users' monitors expect that. */
+/* For users whose rules were saved below level 5, a hidden group does not exist: their monitors
+ * expect that answer. */
 int groups_check_look(struct kafka_call *call, struct span group, struct span *ret_native)
 {
     return rules_are_earlier(call->session->who.rules)

@@ -77,16 +77,6 @@ static const struct roster *roster_of(const struct frontd *frontd, const struct 
     return hash_get(catalog_rosters(frontd->catalog)->by_key, buf_span(key));
 }
 
-bool handover_is_on(const struct frontd *frontd)
-{
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FOUR;
-}
-
-bool handover_is_level_5(const struct frontd *frontd)
-{
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
-}
-
 void handover_name(const struct roster *roster, struct buf *out)
 {
     struct span name = catalog_roster_view(buf_span(&roster->message)).name;
@@ -199,7 +189,7 @@ static bool members_write(const struct held *held, const struct roster *old, str
     } else {
         buf_append(out, buf_span(&all));
     }
-    if (has_members && handover_is_level_5(held->handover->frontd)) {
+    if (has_members) {
         size_t size = out->size;
         held_append(coordinator_find(held->handover->coordinator, buf_span(&held->name)), out);
         bool fits =
@@ -211,7 +201,6 @@ static bool members_write(const struct held *held, const struct roster *old, str
 
 static void empty_write(const struct held *held, const struct roster *old, struct buf *out)
 {
-    const struct frontd *frontd = held->handover->frontd;
     struct catalog_roster_view empty =
         summary_of(old != NULL ? buf_span(&old->message) : span_of(""));
     if (held->mark == MARK_DELETED) {
@@ -221,9 +210,7 @@ static void empty_write(const struct held *held, const struct roster *old, struc
     }
     empty.version = entropy_u64();
     empty.emptied_ms = timesource_real_us(timesource_system()) / 1000;
-    if (handover_is_level_5(frontd)) { /* else the roster is removed */
-        catalog_roster_view_write(out, &empty);
-    }
+    catalog_roster_view_write(out, &empty);
 }
 
 /* Make the next write, if the group has changed. */
@@ -328,11 +315,7 @@ void handover_take(struct handover *self, struct span group)
         coordinator_load(self->coordinator, group, buf_span(&roster->message),
                          loop_now_ms(self->frontd->loop));
     }
-    if (handover_is_on(self->frontd)) {
-        held_look(held); /* also for a group that is older than level 4 */
-    } else {
-        held_free(held);
-    }
+    held_look(held);
 }
 
 /* Rule 8. */
@@ -358,9 +341,6 @@ static void skip_lost_generations(struct handover *self)
 int32_t handover_begin(struct handover *self, struct span group)
 {
     skip_lost_generations(self);
-    if (!handover_is_on(self->frontd)) {
-        return 0;
-    }
     const struct held *held = held_of(self, group);
     int32_t stored =
         empty_find(self->frontd, self->namespace_, name_path_name(buf_span(&held->key))).generation;
@@ -371,7 +351,7 @@ int32_t handover_begin(struct handover *self, struct span group)
 void handover_set_exists(struct handover *self, struct span group, bool exists)
 {
     bool has_room = catalog_rosters(self->frontd->catalog)->bytes < ROSTERS_BYTES_MAX / 2;
-    if (handover_is_level_5(self->frontd) && (has_room || !exists)) {
+    if (has_room || !exists) {
         struct held *held = held_of(self, group);
         held->mark = exists ? MARK_EXISTS : MARK_DELETED;
         held_look(held);
@@ -403,7 +383,7 @@ bool handover_borrow(struct handover *self, struct span group)
 bool handover_is_claimed(struct handover *self, struct span group)
 {
     struct held *held = hash_get(self->held, group);
-    return !handover_is_on(self->frontd) || (held != NULL && held_check(held) && held->is_claimed);
+    return held != NULL && held_check(held) && held->is_claimed;
 }
 
 void handover_hurry(struct handover *self, struct span group)
@@ -442,11 +422,7 @@ static void reply_add(struct handover *self, struct span group, struct held_repl
 void handover_reply(struct handover *self, struct span group, struct kafka_call *call, size_t begin,
                     handover_fail_fn *fail)
 {
-    if (handover_is_on(self->frontd)) {
-        reply_add(self, group, (struct held_reply){.call = call, .begin = begin, .fail = fail});
-    } else {
-        kafka_reply(call);
-    }
+    reply_add(self, group, (struct held_reply){.call = call, .begin = begin, .fail = fail});
 }
 
 void handover_await(struct handover *self, struct span group, struct kafka_call *call,

@@ -24,8 +24,8 @@
  *    streams, taken as seconds since 2020. Each promotion or restore raises that to the present
  *    time, and by over an hour. This suffices for one generation a second, on average.
  *
- * A roster that is too large lacks the members: they join again after a move. Below level 4 there
- * are no rosters. From level 5 on, a roster outlives the members (empty.h). */
+ * A roster that is too large lacks the members: they join again after a move. A roster
+ * outlives the members (empty.h). */
 #ifndef FRONTD_KAFKA_GROUPS_HANDOVER_H
 #define FRONTD_KAFKA_GROUPS_HANDOVER_H
 
@@ -45,9 +45,6 @@ void handover_destroy(struct handover **self);
 /* Call it several times a second. Returns false if no group is held. */
 bool handover_tick(struct handover *self);
 
-bool handover_is_on(const struct frontd *frontd);
-/* Do all nodes understand empty and mixed groups, long names and stored leader epochs? */
-bool handover_is_level_5(const struct frontd *frontd);
 /* Append Kafka's name of the roster's group. */
 void handover_name(const struct roster *roster, struct buf *out);
 /* The node that has last coordinated the group; 0: it has no members. */
@@ -64,7 +61,7 @@ void handover_drop(struct handover *self, struct span group);
 /* Another node coordinates the group: load its roster only to look at it, until handover_drop.
  * Returns false if it has no members. */
 bool handover_borrow(struct handover *self, struct span group);
-/* Has this node claimed the group, or are there no rosters? Forgets a group that it has lost. */
+/* Has this node claimed the group? Forgets a group that it has lost. */
 bool handover_is_claimed(struct handover *self, struct span group);
 /* Store a change of the group now. Not for a waiter's `done`. */
 void handover_hurry(struct handover *self, struct span group);

@@ -44,7 +44,7 @@ static struct group_waiter *waiter_new(struct kafka_call *call, const struct gro
     waiting->member = who->member;
     waiting->closed = (struct closed_topics){call, .group = who->group};
     waiting->topics = (struct topic_finder){find_visible, &waiting->closed};
-    waiting->waiter.topics = handover_is_level_5(call->frontd) ? &waiting->topics : NULL;
+    waiting->waiter.topics = &waiting->topics;
     waiting->begin = call->out.bytes.size;
     call->state = &waiting->waiter;
     call->on_end = waiting_end;

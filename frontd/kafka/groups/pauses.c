@@ -291,10 +291,9 @@ static struct watch *watch_renew(struct pauses *self, struct span name, struct s
 void pauses_await(struct kafka_call *call, const struct group_caller *who, kafka_step_fn *next)
 {
     struct span native;
-    struct watch *watch =
-        handover_is_level_5(call->frontd) && groups_check(call, who->group, &native) == 0
-            ? watch_renew(groups_pauses(call), who->group, native)
-            : NULL;
+    struct watch *watch = groups_check(call, who->group, &native) == 0
+                              ? watch_renew(groups_pauses(call), who->group, native)
+                              : NULL;
     if (watch == NULL || watch->unanswered == 0) {
         groups_await(call, who, next);
         return;

@@ -162,7 +162,7 @@ void coordinator_load(struct coordinator *self, struct span name, struct span ro
     group->gather_until_ms = 0;
     group->withheld = catalog_roster_view(roster).withheld;
     buf_append(&group->protocol, protocol);
-    struct kafka_in epochs = {.rest = catalog_roster_view(roster).epochs}; /* 0.3.0 has none */
+    struct kafka_in epochs = {.rest = catalog_roster_view(roster).epochs}; /* may be absent */
     for (int64_t got[5] = {0}; in.rest.size != 0 && !in.is_bad;) {
         KAFKA_READ(&in, GET(I64, &got[0]), GET(I64, &got[1]), GET(I64, &got[2]), GET(I64, &got[3]));
         KAFKA_READ(&epochs, GET(I32, &got[4]));

@@ -51,9 +51,7 @@ static void on_type(struct kafka_call *call, void *ud, const struct gateway_answ
 
 void share_check_type(struct kafka_call *call, struct span name, struct span native, int *error)
 {
-    if (!share_has_level(call)) {
-        *error = KAFKA_UNSUPPORTED_VERSION;
-    } else if (name.size == 0) {
+    if (name.size == 0) {
         *error = KAFKA_INVALID_GROUP_ID;
     } else if (share_exists(call, name, native)) {
         return;
@@ -84,9 +82,6 @@ bool share_is_at_work(struct span describe_ok)
 
 struct span share_problem(int error)
 {
-    if (error == KAFKA_UNSUPPORTED_VERSION) {
-        return span_of("share groups need `adminctl cluster upgrade` to level 5");
-    }
     return error == KAFKA_GROUP_ID_NOT_FOUND
                ? span_of("the group does not exist, or is in use as another type of group")
                : (struct span){0};

@@ -4,11 +4,6 @@
 
 #include "frontd/kafka/core/call.h"
 
-static inline bool share_has_level(const struct kafka_call *call)
-{
-    return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
-}
-
 bool share_is_native(const struct catalog_group *group);
 /* Must the described group stay as it is? A mistyped name must not make a group that is in use
  * discard its failing messages. */

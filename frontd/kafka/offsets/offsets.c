@@ -52,7 +52,7 @@ static struct group_position *position_of(struct kafka_call *call, struct span g
         position->identity = identity;
     }
     if (position->floor != REPLACED) {
-        position->epoch = (int32_t) kafka_epoch(call, stream);
+        position->epoch = (int32_t) kafka_epoch(stream);
     }
     return position;
 }
@@ -101,7 +101,7 @@ static bool is_read_anew(const struct kafka_call *call, const struct partition *
                          const struct group_position *known)
 {
     const struct catalog_stream *stream = partition_stream(call, partition);
-    bool is_present = partition->epoch == kafka_epoch(call, stream);
+    bool is_present = partition->epoch == kafka_epoch(stream);
     bool is_of_both = is_present && partition->epoch == known->epoch; /* created in one second */
     if (partition->offset > 0 && partition->epoch >= KAFKA_EPOCH_OWN_MIN && !is_of_both) {
         return is_present;
@@ -169,14 +169,9 @@ static void commit_read(struct kafka_in *in, struct partition *partition)
     commit_read_metadata(in, partition);
 }
 
-/* Version 0.3.0 reads only our own epochs, and only with a floor. */
-static struct committed committed_of(const struct kafka_call *call,
-                                     const struct partition *partition, bool has_floor)
+static struct committed committed_of(const struct partition *partition)
 {
-    bool keeps_epoch = handover_is_level_5(call->frontd) ||
-                       (has_floor && is_in_txn(call) && partition->epoch >= KAFKA_EPOCH_OWN_MIN);
-    return (struct committed){partition->offset, keeps_epoch ? partition->epoch : -1,
-                              partition->metadata};
+    return (struct committed){partition->offset, partition->epoch, partition->metadata};
 }
 
 /* Returns GroupControl.fetcher. In a transaction, a producer commits what another client has
@@ -246,7 +241,7 @@ static void commit_done(struct kafka_call *call, void *ud, const struct gateway_
 static void outside_ask(struct kafka_call *call, struct partition *partition, uint64_t floor,
                         kafka_answer_fn *answer)
 {
-    const struct committed commit = committed_of(call, partition, false);
+    const struct committed commit = committed_of(partition);
     LOCAL_BUF(note);
     note_write_outside(&note, &commit, floor);
     commit_ask(call, partition, buf_span(&note), KEEP_FLOOR, answer);
@@ -300,7 +295,7 @@ static kafka_answer_fn commit_tried;
 static void commit_try(struct kafka_call *call, struct partition *partition, uint64_t floor)
 {
     if (partition->offset >= 0 && partition->offset < INT64_MAX) {
-        const struct committed commit = committed_of(call, partition, true);
+        const struct committed commit = committed_of(partition);
         LOCAL_BUF(note);
         note_write(&note, &commit);
         commit_ask(call, partition, buf_span(&note), floor, commit_tried);
@@ -346,7 +341,7 @@ static void commit_described(struct kafka_call *call, void *ud, const struct gat
             known->settled = UNKNOWN;
         }
         commit_try(call, partition, UNKNOWN);
-    } else if (self->who.member.size != 0 && handover_is_on(call->frontd)) {
+    } else if (self->who.member.size != 0) {
         struct recheck *recheck = KAFKA_NEW(call, 1, struct recheck);
         *recheck = (struct recheck){self->rechecks, partition, now.floor};
         self->rechecks = recheck;
@@ -442,7 +437,7 @@ static bool has_made_group(struct kafka_call *call)
         stored = stored->next;
     }
     return stored != NULL && (self->keep_ms <= 0 || self->keep_ms >= EMPTY_RECENT_MS) &&
-           self->who.member.size == 0 && handover_is_level_5(call->frontd) &&
+           self->who.member.size == 0 &&
            !empty_find(call->frontd, call->session->namespace_, stored->group).is_known;
 }
 
@@ -711,8 +706,7 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
     }
     /* if records are lost, the client learns it from its Fetch */
     const struct catalog_stream *stream = partition_stream(call, partition);
-    const struct committed commit =
-        note_read(&info, stream != NULL ? kafka_epoch(call, stream) : -1);
+    const struct committed commit = note_read(&info, stream != NULL ? kafka_epoch(stream) : -1);
     partition->offset = commit.offset;
     partition->epoch = commit.epoch;
     partition->metadata = kafka_keep(call, commit.metadata);

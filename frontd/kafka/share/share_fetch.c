@@ -488,9 +488,6 @@ static int session_enter(struct share_request *self, bool has_acks)
         !kafka_allows_group(self->call, NEED_CONSUME, self->group)) {
         return KAFKA_GROUP_AUTHORIZATION_FAILED;
     }
-    if (!share_has_level(self->call)) {
-        return KAFKA_UNSUPPORTED_VERSION;
-    }
     if (self->epoch == EPOCH_OPENS && (!self->is_fetch || has_acks)) {
         return self->is_fetch ? KAFKA_INVALID_REQUEST : KAFKA_INVALID_SHARE_SESSION_EPOCH;
     }

@@ -60,7 +60,7 @@ static void topics_write(struct kafka_call *call, const struct offsets *self, bo
             KAFKA_WRITE(out, PUT(I32, each->index));
             if (describes) {
                 KAFKA_WRITE(out, PUT(I64, each->offset),
-                            PUT(I32, stream != NULL ? kafka_epoch(call, stream) : 0),
+                            PUT(I32, stream != NULL ? kafka_epoch(stream) : 0),
                             PUT(I64, stream != NULL ? each->lag : -1, .since = 1));
             }
             KAFKA_WRITE(out, PUT(I16, each->error), PUT_BYTES(NULLABLE, each->message), PUT_TAGS());

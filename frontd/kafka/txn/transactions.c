@@ -52,7 +52,7 @@ const struct catalog_stream *txn_find_table(const struct kafka_call *call)
 static void table_ensured(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct txn_change *change = ud;
-    if (answer->error == ERR_UNSUPPORTED || answer->error == ERR_QUOTA) {
+    if (answer->error == ERR_QUOTA) {
         log_warn("Kafka's transactions lack their table",
                  "client=%s error=\"%.*s\" action=\"refused\"", call->session->address_text,
                  (int) answer->detail.size, (const char *) answer->detail.data);
@@ -73,14 +73,14 @@ static void change_row(struct kafka_call *call)
 }
 
 /* Create the table, or move the keys of an older one to the disk. */
-static void ensure_table(struct kafka_call *call, bool is_on_disk)
+static void ensure_table(struct kafka_call *call)
 {
     const struct catalog_stream *table = txn_find_table(call);
     LOCAL_BUF(body);
     if (table == NULL) {
-        kafka_txn_put_ensure(&body, is_on_disk);
+        kafka_txn_put_ensure(&body);
         kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), table_ensured, call->state);
-    } else if (is_on_disk && stream_spec_view(table->spec).table) {
+    } else if (stream_spec_view(table->spec).table) {
         VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_STREAM, .name = table->name,
                    .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY, .version = table->version + 1,
                    WITH_MESSAGE(stream, stream_spec, WITH(table, false)));
@@ -92,19 +92,18 @@ static void ensure_table(struct kafka_call *call, bool is_on_disk)
 static void txn_begin(struct kafka_call *call, txn_decide_fn *decide, kafka_step_fn *next)
 {
     struct txn_change *change = call->state;
-    bool is_on_disk = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
     LOCAL_BUF(key);
     change->key = kafka_keep(call, kafka_txn_key(change->id, &key));
     change->decide = decide;
     change->next = next;
-    if (call->in.is_bad || change->id.size == 0 || (key.size != 0 && !is_on_disk)) {
+    if (call->in.is_bad || change->id.size == 0) {
         change->error = KAFKA_INVALID_REQUEST;
     } else if (!kafka_allows(call, NEED_TRANSACT, change->id)) {
         change->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     } else if (to_logd_is_cut_off(call->frontd->logd)) {
         change->error = KAFKA_NOT_COORDINATOR;
     } else if (change->error == 0) {
-        ensure_table(call, is_on_disk);
+        ensure_table(call);
     }
     kafka_then(call, change_row);
 }
@@ -194,7 +193,7 @@ void txn_init_producer_id(struct kafka_call *call)
         init_reply(call);
         return;
     }
-    if (self->change.id.size == 0) { /* it is only idempotent; release 0.3.0 also takes "" */
+    if (self->change.id.size == 0) { /* null or empty: the producer is only idempotent */
         self->change.error = kafka_check_cluster(call, NEED_PRODUCER_ID);
         self->change.row.producer = entropy_u64();
         init_reply(call);

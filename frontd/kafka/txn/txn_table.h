@@ -8,8 +8,8 @@
  * Each gateway also watches all tables. It aborts expired transactions, and finishes decided ones.
  * The gateway that has last used a row does so first.
  *
- * From level 5 on, the table is a compacted stream, so that its rows cost no memory. It has no age
- * limit, which would also remove unfinished rows. Instead, the gateways purge it below the
+ * The table is a compacted stream, so that its rows cost no memory. The table has no age limit,
+ * which would also remove unfinished rows. Instead, the gateways purge the table below the
  * *settled* offset, where all rows are finished. A gateway that starts reads from there on. */
 #ifndef FRONTD_KAFKA_TXN_TXN_TABLE_H
 #define FRONTD_KAFKA_TXN_TXN_TABLE_H

@@ -24,9 +24,6 @@ enum {
     BATCH_MESSAGES_MAX = 1000, /* their routes must fit into the smallest route cache */
 };
 
-static const char TOO_MANY_HEADERS[] =
-    "more than 32 headers, or 16 KiB of them, need cluster level 5";
-
 struct batch {
     struct list of_client;
     uint32_t corr;
@@ -77,10 +74,6 @@ static const char *subject_problem(const struct nats_client *self, struct span s
     const char *problem = topic_check(subject);
     if (problem == NULL && key.size > es_limits_default().key_bytes_max) {
         return "more than 128 bytes after the ID of the inbox";
-    }
-    if (problem == NULL &&
-        catalog_mode(self->nats->frontd->catalog)->level < CLUSTER_LEVEL_GROUPS) {
-        problem = routes_topic_problem(self->nats->frontd, topic);
     }
     if (problem == NULL && !inboxes_await_answer(self->gateway.session, topic, key) &&
         !auth_allows_topic(self->gateway.session, ACCESS_PUB, topic)) {
@@ -146,13 +139,6 @@ static inline const char *add(struct nats_client *self, const struct nats_messag
     return NULL;
 }
 
-/* Do all nodes pass on folded subjects, and any number of headers? */
-static bool has_wide_limits(const struct frontd *frontd)
-{
-    uint32_t least = frontd->peers->node_count > 1 ? CLUSTER_LEVEL_FIVE : CLUSTER_LEVEL_GROUPS;
-    return catalog_mode(frontd->catalog)->level >= least;
-}
-
 static const char *add_folded(struct nats_client *self, const struct nats_message *message,
                               struct span headers, bool is_stored)
 {
@@ -185,22 +171,10 @@ static const char *route(struct nats_client *self, const struct nats_message *me
     if (topic_check(message->subject) == NULL || topic_check_subject(message->subject) != NULL) {
         return problem;
     }
-    if (has_wide_limits(self->nats->frontd) && !topic_is_inbox(topic)) {
+    if (!topic_is_inbox(topic)) {
         return add_folded(self, message, headers, is_stored);
     }
     return is_stored ? NULL : problem;
-}
-
-static const char *headers_read(const struct nats_client *self, struct span block,
-                                struct buf *fields)
-{
-    const char *problem = nats_headers_read(block, fields);
-    if (problem != NULL || has_wide_limits(self->nats->frontd)) {
-        return problem;
-    }
-    struct es_limits limits = es_limits_default();
-    struct es_message message;
-    return es_message_read(buf_span(fields), &limits, &message) != 0 ? TOO_MANY_HEADERS : NULL;
 }
 
 static void publish(struct nats_client *self, const struct nats_message *message, bool is_stored)
@@ -208,15 +182,14 @@ static void publish(struct nats_client *self, const struct nats_message *message
     struct buf *headers = &self->nats->headers;
     struct reply_to address;
     const char *problem =
-        message->headers.size != 0 ? headers_read(self, message->headers, headers) : NULL;
+        message->headers.size != 0 ? nats_headers_read(message->headers, headers) : NULL;
     if (problem == NULL && reply_to_read(message->subject, &address) == 0) {
         reply(self, message, buf_span(headers));
     } else if (problem == NULL) {
         problem = route(self, message, buf_span(headers), is_stored);
     }
     buf_reset(headers);
-    /* a client would take this refusal for that of the stream, which stores the message */
-    if (problem != NULL && !(is_stored && problem == TOO_MANY_HEADERS)) {
+    if (problem != NULL) {
         nats_refuse(self, "Publish", message->subject, span_of(problem));
     }
 }

@@ -202,7 +202,6 @@ static const char *matchers_append(const struct nats_client *self, struct span s
     const char *problem = nats_matcher(subject, &plain);
     bool folds = (problem != NULL || topic_has_wildcard(buf_span(&plain))) &&
                  !span_begins_with(subject, span_of(TOPIC_INBOX)) &&
-                 catalog_mode(self->nats->frontd->catalog)->level >= CLUSTER_LEVEL_GROUPS &&
                  jet_matcher_append(&whole, subject);
     if (problem != NULL && !folds) {
         return problem;

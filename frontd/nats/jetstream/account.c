@@ -62,7 +62,7 @@ static void account_answer(struct jet_call *call)
     json_put_number(&out, "consumers", usage->consumers);
     jet_domain_put(&out, jet->frontd);
     JSON_OBJECT (&out, "api") {
-        json_put_number(&out, "level", jet_has_tables(jet) ? JET_API_LEVEL : 0);
+        json_put_number(&out, "level", JET_API_LEVEL);
         json_put_number(&out, "total", api.total);
         json_put_number(&out, "errors", api.errors);
     }

@@ -32,13 +32,7 @@ void jet_flow_answer(struct jet *jet, struct span subject)
 /* Do the tag and the time of an acknowledgement fit the member's group and stream? */
 static bool fits(const struct jet_member *self, uint64_t tag, uint64_t ns)
 {
-    if (self == NULL || ns / JET_NS_PER_US < self->since_us) {
-        return false;
-    }
-    /* a node with version 0.2.0 sends only the part of the tag that is in the time */
-    return tag == self->group_id % TAGS ||
-           (tag == self->group_id % JET_NS_PER_US &&
-            catalog_mode(self->jet->frontd->catalog)->level < CLUSTER_LEVEL_FOUR);
+    return self != NULL && ns / JET_NS_PER_US >= self->since_us && tag == self->group_id % TAGS;
 }
 
 /* The member that passes an acknowledgement on, or NULL. The caller waits until it is attached. */

@@ -102,10 +102,7 @@ bool jet_stream_allows(struct jet_call *call, struct span json, bool is_update)
     LOCAL_BUF(name);
     LOCAL_BUF(hint);
     jet_show_name(&name, buf_span(&call->stream), false);
-    struct jet_check check = {.name = buf_span(&name),
-                              .json = json,
-                              .has_level = jet_has_level(call->jet, CLUSTER_LEVEL_FIVE),
-                              .hint = &hint};
+    struct jet_check check = {.name = buf_span(&name), .json = json, .hint = &hint};
     LOCAL_OBJECT(wanted);
     LOCAL_OBJECT(stored);
     jet_check_stream(&check, &wanted);
@@ -148,7 +145,6 @@ bool jet_consumer_allows(struct jet_call *call, const struct jet_object *request
     struct jet_check check = {
         .name = buf_span(&name),
         .json = jet_json(request, "config"),
-        .has_level = jet_has_level(call->jet, CLUSTER_LEVEL_FIVE),
         .limits = jet_json(&stream, "consumer_limits"),
         .old = old != NULL ? old->spec : span_of(""),
         .is_update = old != NULL && !span_is(jet_text(request, "action"), "create"),

@@ -100,8 +100,8 @@ static bool has_room(const struct jet_call *call)
     return max == 0 || stream == NULL || stream->group_count < max;
 }
 
-/* Comparisons ignore a push consumer's max_waiting of 512, because version 0.3.0 stored that by
- * default. So a change of only this setting is found here, for a user with the right `manage`. */
+/* Does the request change max_waiting, and has the user the right `manage`? The usual comparison
+ * ignores a push consumer's max_waiting of 512, because old consumers have stored that default. */
 static bool changes_waiting(const struct jet_call *call, struct span spec, struct span old)
 {
     LOCAL_OBJECT(wanted);

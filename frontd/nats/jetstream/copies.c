@@ -26,7 +26,6 @@ bool jet_copies_are_allowed(const struct jet_member *self)
     const struct session *session = self->jet->session;
     const struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, topic_of(self), {0}};
     return self->takes_turns &&
-           catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR &&
            (topic_is_inbox(wish.name) ? auth_allows_topic(session, ACCESS_PUB, wish.name)
                                       : auth_may(session, &wish));
 }

@@ -52,10 +52,8 @@ static void acknowledge(struct jet_member *self, uint64_t offset)
 
 static void postpone(struct jet_member *self, uint64_t offset, uint64_t ms)
 {
-    bool may_be_long = catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
     acks_begin(self);
-    verdicts_retry(&self->consumer.verdicts, offset, offset,
-                   min_u64(ms, may_be_long ? JET_DELAY_MS_MAX : JET_SPEC_WAIT_MS_MAX));
+    verdicts_retry(&self->consumer.verdicts, offset, offset, min_u64(ms, JET_DELAY_MS_MAX));
 }
 
 static void give_back(struct jet_member *self, uint64_t offset)

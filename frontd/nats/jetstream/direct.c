@@ -184,12 +184,6 @@ static void filter_append(struct buf *out, struct span matchers)
     }
 }
 
-static bool is_usable(const struct jet_call *call, struct span filter)
-{
-    return key_filter_check(filter) == NULL &&
-           (!key_filter_is_long(filter) || jet_has_level(call->jet, CLUSTER_LEVEL_FIVE));
-}
-
 /* Returns false if the history of all the request's subjects must be read. */
 static bool too_new_note(struct jet_call *call, struct span key)
 {
@@ -198,7 +192,7 @@ static bool too_new_note(struct jet_call *call, struct span key)
                 span_find(key, ',') == key.size;
     buf_append_text(&self->too_new, self->too_new.size != 0 ? "," : "");
     buf_append(&self->too_new, key);
-    if (!fits || !is_usable(call, buf_span(&self->too_new))) {
+    if (!fits || key_filter_check(buf_span(&self->too_new)) != NULL) {
         buf_reset(&self->too_new);
         filter_append(&self->too_new, buf_span(&self->get->matchers));
         return false;
@@ -308,7 +302,7 @@ void jet_direct_multi(struct jet_call *call, const struct jet_get *get)
     LOCAL_BUF(filter);
     self->get = get;
     filter_append(&filter, buf_span(&self->get->matchers));
-    if (!is_usable(call, buf_span(&filter))) {
+    if (key_filter_check(buf_span(&filter)) != NULL) {
         jet_send_status(call->jet, buf_span(&call->reply), "413 Too Many Subjects");
         return;
     }

@@ -40,13 +40,6 @@ struct jet_events {
     struct wheel_timer timer;
 };
 
-/* An earlier release would pass them on to subscribers without the right (switch/screen.h). */
-static bool has_events(const struct frontd *frontd)
-{
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FIVE ||
-           frontd->peers->node_count <= 1;
-}
-
 /* Returns false while the route is not known. *ret_route is NULL if nobody subscribes. */
 static bool route_find(struct frontd *frontd, struct span namespace_, struct span topic,
                        const struct route **ret_route)
@@ -66,14 +59,13 @@ static bool route_find(struct frontd *frontd, struct span namespace_, struct spa
 bool jet_is_watched(struct jetstream *shared, struct span namespace_, const char *mark)
 {
     const struct route *route = NULL;
-    return has_events(shared->frontd) &&
-           (!route_find(shared->frontd, namespace_, span_of(mark), &route) || route != NULL);
+    return !route_find(shared->frontd, namespace_, span_of(mark), &route) || route != NULL;
 }
 
 bool jet_event_is_wanted(struct jetstream *shared, struct span namespace_, struct span subject)
 {
     return jet_is_watched(shared, namespace_, SCREEN_ADVISORIES) ||
-           (has_events(shared->frontd) && jet_index_event(shared, namespace_, subject).size != 0);
+           jet_index_event(shared, namespace_, subject).size != 0;
 }
 
 /* --- which stream may store an advisory --- */

@@ -195,12 +195,8 @@ static void pending_count(struct jet_call *call, struct span info)
         info_answer(call, left);
         return;
     }
-    bool logd_counts = jet_has_level(call->jet, CLUSTER_LEVEL_FOUR);
-    bool is_creator =
-        call->channel != 0 && jet_may_consume(call->jet, stream, buf_span(&call->group));
     JET_SCAN(call, counted, .from = next, .filter = spec.filter, .is_last_per_key = next < until,
-             .last_before = until, .only_counts = logd_counts,
-             .needs_no_right = logd_counts || is_creator,
+             .last_before = until, .only_counts = true, .needs_no_right = true,
              .bytes_max = next < until ? 0 : COUNTED_BYTES_MAX, .until_ms = until_ms);
 }
 

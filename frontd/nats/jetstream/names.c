@@ -47,16 +47,6 @@ bool jet_is_clustered(const struct jet *self)
     return self->frontd->peers->node_count > 1;
 }
 
-bool jet_has_level(const struct jet *self, uint32_t level)
-{
-    return catalog_mode(self->frontd->catalog)->level >= level || !jet_is_clustered(self);
-}
-
-bool jet_has_tables(const struct jet *self)
-{
-    return jet_has_level(self, CLUSTER_LEVEL_FOUR);
-}
-
 void jet_key_append(struct buf *out, struct span stream, struct span group)
 {
     jet_show_name(out, stream, false);

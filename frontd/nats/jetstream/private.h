@@ -169,10 +169,6 @@ bool jet_has_timers(const struct jet_call *call); /* its stream */
 /* The name of that stream, or of its table of timers. */
 struct span jet_place_of(const struct jet_call *call, bool in_timers, char room[NAME_SIZE_MAX]);
 bool jet_is_clustered(const struct jet *self);
-/* Has the cluster this level, or no other node? */
-bool jet_has_level(const struct jet *self, uint32_t level);
-/* Does the level allow tables and removing single records, or will it be raised for them? */
-bool jet_has_tables(const struct jet *self);
 
 /* Write a name as it is shown. */
 void jet_name_put(struct json_writer *out, const char *member, struct span name, bool is_group);

@@ -81,11 +81,7 @@ static void remove_begin(struct jet_call *call, jet_done_fn *done)
 {
     struct removal *self = jet_state(call, &job);
     self->done = done;
-    if (jet_has_tables(call->jet)) {
-        remove_ask(call);
-    } else {
-        jet_refuse(call, JET_REFUSED, "removing single messages" JET_NEEDS_LEVEL);
-    }
+    remove_ask(call);
 }
 
 /* --- purges --- */

@@ -44,7 +44,7 @@ bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_upda
     uint32_t now = stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).replicas;
     uint64_t before = max_u64(jet_number(&stored, "num_replicas"), 1);
     if (before == now && jet_json(&stored, "consumer_limits").size == 0) {
-        before = 1; /* version 0.3.0 has also stored a number that was only sent back */
+        before = 1; /* old streams have also stored a number that the client only sent back */
     }
     uint64_t wanted = jet_number(&given, "num_replicas");
     wanted = wanted != 0 ? wanted : is_update ? before : 1;
@@ -59,7 +59,7 @@ bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_upda
     *ret_replicas = (struct jet_replicas){
         .count = (uint32_t) jet_real_replicas(wanted),
         .is_lowered = is_update && wanted == 1 && now > 1 && (is_as_asked || is_exact) &&
-                      jet_has_level(call->jet, CLUSTER_LEVEL_FIVE) && jet_may_manage(call),
+                      jet_may_manage(call),
     };
     return ret_replicas->count == now || has_nodes(call, ret_replicas->count);
 }
@@ -209,8 +209,6 @@ void jet_step_down(struct jet_call *call, struct span json)
     LOCAL_OBJECT(placement);
     if (!jet_is_clustered(call->jet)) {
         jet_refuse(call, JET_NEEDS_CLUSTER, "a step-down needs a cluster");
-    } else if (!jet_has_level(call->jet, CLUSTER_LEVEL_FIVE)) {
-        jet_refuse(call, JET_REFUSED, "a step-down" JET_UNSUPPORTED " below cluster level 5");
     } else if (call->group.size != 0 &&
                jet_find_group(call->jet, buf_span(&call->stream), buf_span(&call->group)) == NULL) {
         jet_refuse(call, JET_NO_CONSUMER, "");

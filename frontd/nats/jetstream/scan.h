@@ -21,7 +21,7 @@ struct jet_scan_options {
     bool follows_end;     /* also those that are stored meanwhile; in a table, it always does */
     bool needs_no_right;  /* the caller has checked the user's rights, or shows only a count */
     /* What becomes of them. The functions return false to end the scan. */
-    bool only_counts; /* level 4: logd sends no records */
+    bool only_counts; /* logd sends no records */
     bool keeps_offsets;
     bool (*take)(struct jet_call *call, const struct record_walk *walk);
     bool (*take_page)(struct jet_call *call, const struct gateway_answer *answer);

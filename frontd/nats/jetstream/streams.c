@@ -49,13 +49,6 @@ static bool renews_queue(const struct jet_call *call, struct span spec,
            jet_may_manage(call);
 }
 
-/* A node that is alone raises its level only for settings that need that. */
-static bool fit_to_level(const struct jet *jet, struct buf *spec, struct buf *problem)
-{
-    return catalog_mode(jet->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR ||
-           jet_stream_spec_lower(spec, problem) || jet_has_tables(jet);
-}
-
 static bool name_is_valid(const struct jet_call *call, struct buf *problem)
 {
     const char *reason = name_check(buf_span(&call->stream));
@@ -92,8 +85,7 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     json = buf_span(&config);
     if (!name_is_valid(call, &problem) ||
         !jet_stream_spec(&spec, buf_span(&name), json, is_update ? old->spec : span_of(""),
-                         &problem) ||
-        !fit_to_level(call->jet, &spec, &problem)) {
+                         &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
         return;
     }

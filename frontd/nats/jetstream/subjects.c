@@ -97,12 +97,10 @@ void jet_subjects_count(struct jet_call *call, const struct jet_object *request,
         done(call, &(struct gateway_answer){0});
     } else if (!jet_matcher_append(&self->filter, subject)) {
         jet_refuse(call, JET_BAD_REQUEST, "invalid subject");
-    } else if (jet_has_level(call->jet, CLUSTER_LEVEL_FOUR)) {
+    } else {
         self->subjects = hash_new();
         JET_SCAN(call, listed, .filter = buf_span(&self->filter), .is_subject = true,
                  .is_last_per_key = true, .take = few_take, .collects = true);
-    } else {
-        read_all(call);
     }
 }
 

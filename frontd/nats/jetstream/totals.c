@@ -114,8 +114,7 @@ void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn 
     uint64_t last = info.bytes <= BYTES_MAX ? min_u64(self->subjects, info.records) : 0;
     call->counts_until_ms = call->counts_until_ms != 0 ? call->counts_until_ms : now_ms + WAIT_MS;
     waiter->subjects = info.has_keys ? info.keys : last;
-    if (!is_due(self, &info, now_ms) || now_ms >= call->counts_until_ms ||
-        !jet_has_level(call->jet, CLUSTER_LEVEL_FIVE)) {
+    if (!is_due(self, &info, now_ms) || now_ms >= call->counts_until_ms) {
         done(call, &(struct gateway_answer){0});
         return;
     }

@@ -40,9 +40,6 @@ static void key_wishes_finish(struct jet_wishes *self, struct jet *jet)
 {
     const struct jet_traits *traits = &jet->traits;
     struct expect_view *expect = &self->expect;
-    if (expect->has_key_offset && !jet_has_tables(jet)) {
-        jet_wish_refuse(self, JET_REFUSED, JET_OF_SUBJECT JET_NEEDS_LEVEL);
-    }
     if (expect->key.size != 0 && !expect->has_key_offset) {
         jet_wish_refuse(self, JET_NO_EXPECTED_SEQUENCE, "");
     }
@@ -66,23 +63,12 @@ static void key_wishes_finish(struct jet_wishes *self, struct jet *jet)
 static void sizes_check(struct jet_wishes *self, const struct jet *jet,
                         const struct nats_message *message)
 {
-    struct batch_limits limits = batch_limits_default();
     uint64_t bytes_max = jet->traits.message_bytes_max;
     if (bytes_max != 0 && message->headers.size + message->payload.size > bytes_max) {
         jet_wish_refuse(self, JET_TOO_LARGE, "");
     }
     if (message->headers.size > UINT16_MAX) {
         jet_wish_refuse(self, JET_HEADERS_TOO_LARGE, "");
-    } else if ((self->header_count > limits.headers_max ||
-                self->header_bytes > limits.header_bytes_max) &&
-               catalog_mode(jet->frontd->catalog)->level < CLUSTER_LEVEL_FOUR) {
-        jet_wish_refuse(self, JET_TOO_LARGE,
-                        "more than 32 headers, or 16 KiB of them, need cluster level 4");
-    }
-    /* an earlier gateway would deliver the message with another subject */
-    if (!jet_has_level(jet, CLUSTER_LEVEL_FIVE) && topic_check(message->subject) != NULL) {
-        jet_wish_refuse(self, JET_BAD_REQUEST,
-                        "a subject over 255 bytes or 16 words needs cluster level 5");
     }
 }
 

@@ -546,8 +546,7 @@ static void world_begin(uint64_t seed)
     world.session.who.verbs = ACCESS_CONSUME;
     struct buf *first = log_add();
     size_t item = pb_begin(first, CATALOG_CHANGES__MODE);
-    pb_append_varint(first, CATALOG_MODE__LEVEL,
-                     seed % 4 < 2 ? CLUSTER_LEVEL_FIVE : CLUSTER_LEVEL_FOUR);
+    pb_append_varint(first, CATALOG_MODE__LEVEL, CLUSTER_LEVEL_SIX);
     pb_end(first, item);
     item = pb_begin(first, CATALOG_CHANGES__STREAMS);
     pb_append_bytes(first, CATALOG_STREAM__NAMESPACE, world.session.namespace_);
