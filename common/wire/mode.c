@@ -79,6 +79,7 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
         .hold_cause = given.hold_cause <= HOLD_REPLACED ? given.hold_cause : HOLD_RECOVERY,
         .hold_since_us = given.hold_since_us,
         .mirrored_us = given.mirrored_us,
+        .mirror_users = given.mirror_users,
         .set_back = {loss.revision, loss.next_log_group, loss.next_group_id, loss.has_new_users},
         .recoveries = given.recoveries,
         .generation = given.generation,
@@ -111,7 +112,8 @@ void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
         settings_write(&self->settings, self->settings.copy_rate, CATALOG_MODE__SETTINGS, out);
     }
     VIEW_WRITE(out, catalog_mode, .on_hold = self->is_on_hold, .hold_cause = self->hold_cause,
-               .hold_since_us = self->hold_since_us, .mirrored_us = self->mirrored_us);
+               .hold_since_us = self->hold_since_us, .mirrored_us = self->mirrored_us,
+               .mirror_users = self->mirror_users);
     if (self->generation != 0) {
         VIEW_WRITE(out, catalog_mode, WITH(recoveries, self->recoveries),
                    WITH(generation, self->generation), WITH(began_at, self->began_at));

@@ -79,6 +79,7 @@ struct cluster_mode {
     enum hold_cause hold_cause;
     uint64_t hold_since_us;
     uint64_t mirrored_us; /* as in CatalogMode; 0: never */
+    uint64_t mirror_users; /* as in CatalogMode */
     struct cluster_set_back set_back;
     uint32_t recoveries; /* how often the catalogue was recovered */
     uint64_t generation; /* random, a new one for each recovery; 0: there was none */
