@@ -2,8 +2,8 @@
  * `stream set` takes. */
 #include "adminctl/backup/manifest.h"
 
+#include "common/base/base64.h"
 #include "common/base/err.h"
-#include "common/base/json.h"
 #include "common/base/json_reader.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -94,7 +94,7 @@ static void put_stream_spec(struct output *out, Railgun__StreamSpec spec)
 static void put_base64(struct output *out, const char *name, const struct buf *bytes)
 {
     LOCAL_BUF(text);
-    json_base64(&text, buf_span(bytes));
+    base64_encode(&text, buf_span(bytes));
     output_text(out, name, buf_span(&text));
 }
 

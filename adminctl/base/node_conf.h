@@ -34,6 +34,10 @@ void node_conf_data_dir(const char *dir, const char *daemon, struct buf *out);
 
 /* Read a whole file; "-": standard input. Returns 0 or an errno. */
 int node_conf_load(const char *path, size_t size_max, struct buf *out);
+/* Read a text file of the user, as text_decode does. If it cannot be read, the error calls it
+ * `name`: the path that was given for a secret may be the secret itself. Returns 0, or an exit code
+ * after printing the error. */
+int node_conf_load_text(const char *name, const char *path, size_t size_max, struct buf *out);
 /* Read the trimmed text of the file that this option names. Returns 0 or an exit code. */
 int node_conf_secret(const char *option, const char *path, struct buf *out);
 
