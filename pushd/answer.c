@@ -96,12 +96,15 @@ static enum member find_member(const struct answer_body *body, const char *name,
     struct text field;
     enum member found = MEMBER_ABSENT;
     bool is_long = body->size > body->start.size;
-    text_decode(buf_span(is_long ? &body->outline : &body->start), &json);
+    struct span text = text_skip_bom(buf_span(is_long ? &body->outline : &body->start));
+    buf_append(&json, text);
     buf_append_byte(&json, ' '); /* an empty buffer has no memory */
-    bool may_have_it = is_long || memmem(json.data, json.size, name, strlen(name)) != NULL;
+    /* An object in UTF-16, which has NULs, must not count as one without the member. */
+    bool may_have_it = is_long || span_find(text, '\0') != text.size ||
+                       memmem(json.data, json.size, name, strlen(name)) != NULL;
     struct parser parser = {.at = json.data, .end = json.data + json.size};
     if (!parser_take(&parser, '{')) {
-        return is_long && begins_object(body) ? MEMBER_UNREADABLE : MEMBER_ABSENT;
+        return may_have_it && begins_object(body) ? MEMBER_UNREADABLE : MEMBER_ABSENT;
     }
     for (bool first = true; parser_next_field(&parser, first, &field); first = false) {
         if (span_is(span_make(field.data, field.size), name)) {
@@ -193,7 +196,8 @@ void answer_read(const struct answer_source *source, struct answer *ret_answer)
         ret_answer->kind = ANSWER_WAIT;
         ret_answer->value = 0;
         more =
-            " with a body whose 'accepted' cannot be read: it must be an offset, in a JSON object";
+            " with a body whose 'accepted' cannot be read: it must be an offset, in a JSON object "
+            "in UTF-8";
     } else if (status / 100 == 2) {
         ret_answer->kind = member == MEMBER_OFFSET ? ANSWER_ACCEPTED : ANSWER_TAKEN;
     } else if (member == MEMBER_OFFSET) {

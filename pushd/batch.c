@@ -6,6 +6,7 @@
 #include <openssl/sha.h>
 #include <strings.h>
 
+#include "common/base/base64.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/json.h"
@@ -192,7 +193,7 @@ static void append_signature(struct buf *out, const char *secret, struct span co
         HMAC(EVP_sha256(), key.data, (int) key.size, content.data, content.size, sum, NULL) !=
             NULL) {
         buf_append_text(out, " v1,");
-        json_base64(out, span_make(sum, sizeof(sum)));
+        base64_encode(out, span_make(sum, sizeof(sum)));
     }
     buf_erase(&key);
 }

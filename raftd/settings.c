@@ -2,8 +2,8 @@
 #include "raftd/settings.h"
 
 #include "common/base/err.h"
+#include "common/daemon/invitation.h"
 #include "common/wire/cluster.h"
-#include "common/wire/invitation.h"
 #include "raftd/join/seeds.h"
 
 #define KEY(name, type, field, text, min, max, reloadable, help)                                   \

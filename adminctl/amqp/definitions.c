@@ -207,21 +207,18 @@ static int take_sections(struct definitions *self, const char *usual_vhost)
 
 int definitions_load(struct definitions *self, bool has_namespace)
 {
-    LOCAL_SECRET(file);
     LOCAL_SECRET(text);
     json_error_t fault;
-    int error = node_conf_load(self->path, FILE_BYTES_MAX, &file);
+    int error = node_conf_load_text(self->path, self->path, FILE_BYTES_MAX, &text);
     if (error != 0) {
-        return ctl_refuse(ERR_IO, "cannot read %s: %s", self->path, strerror(error));
+        return error;
     }
-    text_decode(buf_span(&file), &text);
     self->root = json_loadb(buf_text(&text), text.size, JSON_REJECT_DUPLICATES, &fault);
     if (self->root == NULL) {
         const char *quote = strstr(fault.text, " near '"); /* it may be a password */
-        return ctl_refuse(ERR_USAGE, "%s:%d:%d: invalid JSON or UTF-8: %.*s", self->path,
-                          fault.line, fault.column,
-                          quote != NULL ? (int) (quote - fault.text) : (int) sizeof(fault.text),
-                          fault.text);
+        return ctl_refuse(
+            ERR_USAGE, "%s:%d:%d: invalid JSON: %.*s", self->path, fault.line, fault.column,
+            quote != NULL ? (int) (quote - fault.text) : (int) sizeof(fault.text), fault.text);
     }
     const char *origin = item_text(self->root, "original_vhost_name");
     const char *vhost = origin[0] != '\0' && !has_namespace ? origin : "/";

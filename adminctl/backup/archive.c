@@ -193,7 +193,7 @@ static void explain_start(const struct archive *self, struct buf *problem)
             return;
         }
     }
-    bool is_text = text_encoding_of(span_make(start, sizeof(start))).mark_size != 0;
+    bool is_text = text_has_bom(span_make(start, sizeof(start)));
     buf_append_text(problem, size == 0 ? "it is no tar file: it is empty"
                              : memcmp(start, "PK\3\4", 4) == 0
                                  ? "it is a zip file. Unpack it, and pack its files with tar"
@@ -387,7 +387,11 @@ static int take_folder(struct archive *self, struct buf *sums, struct buf *probl
     }
     self->count = count;
     int error = archive_read(self, &found, &bytes);
-    text_decode(buf_span(&bytes), sums);
+    unsigned bad_line = text_decode(buf_span(&bytes), sums);
+    if (error == 0 && bad_line != 0) {
+        buf_printf(problem, "%s, line %u: " TEXT_NOT_UTF8, SUMS, bad_line);
+        return ERR_BAD_FORMAT;
+    }
     return error;
 }
 

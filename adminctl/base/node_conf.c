@@ -179,18 +179,29 @@ void node_conf_data_dir(const char *dir, const char *daemon, struct buf *out)
     }
 }
 
+int node_conf_load_text(const char *name, const char *path, size_t size_max, struct buf *out)
+{
+    LOCAL_SECRET(file);
+    int error = node_conf_load(path, size_max, &file);
+    if (error != 0) {
+        return ctl_refuse(ERR_IO, "cannot read %s: %s", name, strerror(error));
+    }
+    unsigned bad_line = text_decode(buf_span(&file), out);
+    if (bad_line != 0) {
+        return ctl_refuse(ERR_USAGE, "%s, line %u: " TEXT_NOT_UTF8,
+                          strcmp(path, "-") == 0 ? "standard input" : path, bad_line);
+    }
+    return 0;
+}
+
 int node_conf_secret(const char *option, const char *path, struct buf *out)
 {
     enum { SECRET_FILE_MAX = 32768 };
-    LOCAL_SECRET(file);
     LOCAL_SECRET(text);
-    int problem = node_conf_load(path, SECRET_FILE_MAX, &file);
-    text_decode(buf_span(&file), &text);
+    int result =
+        node_conf_load_text(STR_FORMAT(64, "the file of %s", option), path, SECRET_FILE_MAX, &text);
     buf_append(out, text_trim(buf_span(&text)));
-    /* the path is not shown: it may be the secret itself */
-    return problem == 0
-               ? 0
-               : ctl_refuse(ERR_IO, "cannot read the file of %s: %s", option, strerror(problem));
+    return result;
 }
 
 static void path_read(const char *dir, const char *key, struct buf *path, struct buf *problem)

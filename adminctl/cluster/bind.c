@@ -59,13 +59,12 @@ static const char *take_password(struct span text, struct password_room *room,
 
 static int read_secret(struct password_room *room, Railgun__UserBinding *binding)
 {
-    LOCAL_SECRET(file);
     LOCAL_SECRET(text);
-    int error = node_conf_load(given_secret_file, FILE_BYTES_MAX, &file);
-    if (error != 0) { /* the path is not shown: it may be the secret itself */
-        return ctl_refuse(ERR_IO, "cannot read the file of --secret-file: %s", strerror(error));
+    int result =
+        node_conf_load_text("the file of --secret-file", given_secret_file, FILE_BYTES_MAX, &text);
+    if (result != 0) {
+        return result;
     }
-    text_decode(buf_span(&file), &text);
     struct span trimmed = text_trim(buf_span(&text));
     const char *problem = trimmed.size == 0 ? "the file is empty"
                           : given_hashed    ? password_import(trimmed, room, binding)
@@ -77,9 +76,10 @@ static int read_secret(struct password_room *room, Railgun__UserBinding *binding
 static int read_account(struct buf *jwt)
 {
     LOCAL_BUF(file);
-    int error = node_conf_load(given_account_file, BINDING_ACCOUNT_MAX, &file);
-    if (error != 0) {
-        return ctl_refuse(ERR_IO, "cannot read the file of --account-file: %s", strerror(error));
+    int result = node_conf_load_text("the file of --account-file", given_account_file,
+                                     BINDING_ACCOUNT_MAX, &file);
+    if (result != 0) {
+        return result;
     }
     for (struct span rest = buf_span(&file); rest.size != 0 && jwt->size == 0;) {
         struct span line = text_trim(str_take(&rest, '\n'));

@@ -8,6 +8,7 @@
 #include "common/base/hint.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
@@ -32,8 +33,11 @@ static bool read_string(char text[URL_SIZE_MAX + 2], const char **ret_problem)
     while (line.size == 0 && lines_next(&lines, &line) == 1) {
         line = text_trim(line);
     }
-    *ret_problem = line.size == 0 ? "standard input is empty, or no text" : "it is too long";
-    bool is_read = line.size != 0 && str_copy(text, URL_SIZE_MAX + 2, line) == 0;
+    *ret_problem = line.size == 0        ? "standard input is empty"
+                   : !text_is_utf8(line) ? "standard input is " TEXT_NOT_UTF8
+                                         : "it is too long";
+    bool is_read =
+        line.size != 0 && text_is_utf8(line) && str_copy(text, URL_SIZE_MAX + 2, line) == 0;
     if (lines.text.size != 0) {
         explicit_bzero(lines.text.data, lines.text.size);
     }

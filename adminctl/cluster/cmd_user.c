@@ -1,6 +1,5 @@
 /* user: the users of the cluster, their roles and tokens. Tokens are made here, and the server gets
  * only their hashes. Each is printed once, in a connection string. */
-#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,12 +12,12 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
-#include "common/base/text.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/node_conf.h"
 #include "adminctl/base/request.h"
 #include "adminctl/base/verbs.h"
 
@@ -191,20 +190,9 @@ static const char *line_problem(struct span line)
 static int rules_file_read(const char *path, struct buf *text, struct option_texts *rules)
 {
     enum { FILE_SIZE_MAX = 4 << 20 };
-    LOCAL_BUF(raw);
-    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-    for (int byte; file != NULL && raw.size <= FILE_SIZE_MAX && (byte = getc(file)) != EOF;) {
-        buf_append_byte(&raw, (uint8_t) byte);
+    if (node_conf_load_text(path, path, FILE_SIZE_MAX, text) != 0) {
+        return CTL_USAGE;
     }
-    const char *problem = file == NULL || ferror(file) ? strerror(errno) : NULL;
-    if (file != NULL && file != stdin) {
-        (void) fclose(file); /* it was only read */
-    }
-    if (problem != NULL || raw.size > FILE_SIZE_MAX) {
-        return ctl_usage("user: --rules-file %s: %s", path,
-                         problem != NULL ? problem : "too large");
-    }
-    text_decode(buf_span(&raw), text);
     for (size_t i = 0; i < text->size; i++) {
         text->data[i] = text->data[i] == '\t' ? ' ' : text->data[i];
     }
@@ -215,7 +203,8 @@ static int rules_file_read(const char *path, struct buf *text, struct option_tex
         if (line.size == 0 || line.data[0] == '#') {
             continue;
         }
-        problem = rules->count < RULES_MAX ? line_problem(line) : "a user has at most 1,000 rules";
+        const char *problem =
+            rules->count < RULES_MAX ? line_problem(line) : "a user has at most 1,000 rules";
         if (problem != NULL) {
             return ctl_usage("user: --rules-file %s, line %zu: %s", path, number, problem);
         }

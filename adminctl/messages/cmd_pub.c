@@ -52,8 +52,6 @@ void pub_note_unread(struct pub *self, int error)
                        self->is_json ? LINES_TEXT_BYTES_MAX : LINES_LINE_BYTES_MAX);
         self->lines++;
         pub_note_failure(self, self->lines, 1, error, detail);
-    } else if (error == ERR_BAD_FORMAT) {
-        pub_note_failure(self, self->lines + 1, 0, RG_ERR_BAD_REQUEST, LINES_BROKEN);
     } else {
         pub_note_failure(self, self->lines + 1, 0, error, error == ERR_IO ? strerror(errno) : NULL);
     }
@@ -654,14 +652,23 @@ static int cmd_pub(struct ctl *ctl)
         return ctl_usage("pub: a TEXT cannot be combined with --file, --whole or --delimiter");
     }
     int result = message_headers(&given_options.headers, headers);
-    result = result == 0 ? pub_timers_prepare(&self) : result;
-    result = result == 0 ? take_expect(&given_options, &expect) : result;
-    result = result == 0 ? take_delimiter("delimiter", given_options.delimiter, ends[0], &delimiter)
-                         : result;
-    result = result == 0 ? take_delimiter("key-delimiter", given_options.key_delimiter, ends[1],
-                                          &self.key_delimiter)
-                         : result;
-    result = result == 0 ? open_lines(&given_options, &lines) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = pub_timers_prepare(&self);
+    if (result != 0) {
+        return result;
+    }
+    result = take_expect(&given_options, &expect);
+    if (result != 0) {
+        return result;
+    }
+    if (take_delimiter("delimiter", given_options.delimiter, ends[0], &delimiter) != 0 ||
+        take_delimiter("key-delimiter", given_options.key_delimiter, ends[1],
+                       &self.key_delimiter) != 0) {
+        return CTL_USAGE;
+    }
+    result = open_lines(&given_options, &lines);
     if (result != 0) {
         return result;
     }

@@ -9,9 +9,9 @@
 
 #include "common/base/causes.h"
 #include "common/base/err.h"
-#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 
 #include "adminctl/records/message.h"
 #include "adminctl/messages/pub.h"
@@ -128,12 +128,8 @@ static void batch_read_json(struct pub_batch *self, const struct pub *pub)
     self->problem = NULL;
     for (size_t i = 0; i < self->count; i++) {
         struct span line = batch_part(self, 2 * i);
-        if (!utf8_is_valid(line)) {
-            self->problem = "it is not in UTF-8. Convert it with iconv, or use --format raw";
-        }
-        const char *problem = record_json_read(self->text.data + (line.data - self->text.data),
-                                               line.size, &room, &record, on_unknown, self);
-        self->problem = problem != NULL ? problem : self->problem;
+        self->problem = record_json_read(self->text.data + (line.data - self->text.data), line.size,
+                                         &room, &record, on_unknown, self);
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;

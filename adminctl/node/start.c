@@ -18,6 +18,7 @@
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/daemon/disk.h"
+#include "common/daemon/invitation.h"
 #include "common/daemon/waiting.h"
 #include "common/run/address.h"
 #include "common/run/advertise.h"
@@ -26,7 +27,6 @@
 #include "common/store/fs.h"
 #include "common/store/lock.h"
 #include "common/wire/cluster.h"
-#include "common/wire/invitation.h"
 #include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
@@ -703,17 +703,35 @@ static void drop_ports(struct supervisor_options *options)
     }
 }
 
+/* Create what the node's folder lacks, and check its data and permissions. */
+static int prepare_folder(struct ctl *ctl, const char *dir, bool is_further)
+{
+    int result = lay_out(dir, is_further);
+    if (result != 0) {
+        return result;
+    }
+    result = check_data(ctl, dir);
+    return result != 0 ? result : check_rights(dir);
+}
+
 int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, int lock_fd)
 {
     struct scale wish = {.frontd = 1, .routerd = 1};
     const char *port = NULL;
     (void) stop_wait_for_orphans(dir); /* a new daemon reports one that is still in its way */
-    int result = lay_out(dir, up->is_further);
-    result = result == 0 ? check_data(ctl, dir) : result;
-    result = result == 0 ? check_rights(dir) : result;
-    result = result == 0 ? read_wish(ctl, dir, up, &wish) : result;
-    result = result == 0 ? take_options(dir, up, &wish, &port) : result;
-    result = result == 0 ? join_check_machine(wish.machine, up->machine) : result;
+    int result = prepare_folder(ctl, dir, up->is_further);
+    if (result != 0) {
+        return result;
+    }
+    result = read_wish(ctl, dir, up, &wish);
+    if (result != 0) {
+        return result;
+    }
+    result = take_options(dir, up, &wish, &port);
+    if (result != 0) {
+        return result;
+    }
+    result = join_check_machine(wish.machine, up->machine);
     if (result != 0) {
         return result;
     }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/text.h"
 
 #include "adminctl/base/ctl.h"
 
@@ -28,7 +29,6 @@ void lines_init_text(struct lines *self, struct span text)
 void lines_release(struct lines *self)
 {
     buf_release(&self->text);
-    buf_release(&self->raw);
 }
 
 /* Wait for input. Returns false if we were asked to stop and there is no input. A signal may come
@@ -44,89 +44,19 @@ static bool lines_wait(const struct lines *self)
     return true;
 }
 
-/* --- encodings --- */
-
-static bool is_converted(const struct lines *self)
-{
-    return self->is_text && (self->encoding.mark_size != 0 || self->encoding.unit > 1);
-}
-
-/* Without a byte order mark, two bytes say too little about data that may be binary. */
-static bool has_utf16_newline(struct span start, bool is_big_endian)
-{
-    for (size_t i = 2; i + 1 < start.size; i += 2) {
-        if (start.data[i + is_big_endian] == '\n' && start.data[i + !is_big_endian] == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Find the encoding, unless the bytes so far may be a part of a byte order mark. A complete
- * line does not wait for this. */
-static void find_encoding(struct lines *self)
-{
-    struct span start = buf_span(&self->raw);
-    if (!self->at_end && start.size < TEXT_MARK_SIZE_MAX &&
-        (start.data[0] == 0xef || start.data[0] >= 0xfe) &&
-        (self->delimiter.size == 0 ||
-         memmem(start.data, start.size, self->delimiter.data, self->delimiter.size) == NULL)) {
-        return;
-    }
-    self->encoding = text_encoding_of(start);
-    if (!self->is_text && self->encoding.mark_size == 0 &&
-        !has_utf16_newline(start, self->encoding.is_big_endian)) {
-        self->encoding = text_encoding_of((struct span){0});
-    }
-    if (is_converted(self)) {
-        buf_consume(&self->raw, self->encoding.mark_size);
-    }
-}
-
-/* Move what is complete from `raw` to `text`. */
-static void convert(struct lines *self)
-{
-    if (self->encoding.name == NULL) {
-        find_encoding(self);
-    }
-    struct span rest = buf_span(&self->raw);
-    if (self->encoding.name != NULL && is_converted(self)) {
-        self->is_broken =
-            !text_convert(&self->encoding, &rest, &self->text) || (self->at_end && rest.size != 0);
-        self->at_end = self->at_end && !self->is_broken;
-        buf_consume(&self->raw, self->raw.size - rest.size);
-    } else if (self->encoding.name != NULL) {
-        buf_append(&self->text, rest);
-        buf_reset(&self->raw);
-    }
-}
-
 void lines_note_encoding(const struct lines *self, const char *source)
 {
-    const struct text_encoding *encoding = &self->encoding;
-    if (self->is_text || self->delimiter.size == 0) {
-        return;
-    }
-    if (encoding->mark_size != 0) {
-        ctl_note("warning: %s begins with the byte order mark of %s: its bytes are published as "
-                 "they are. If it is text, convert it first: %s%s%s",
-                 source, encoding->name, encoding->unit > 1 ? "iconv -f " : "tail -c +4",
-                 encoding->unit > 1 ? encoding->name : "", encoding->unit > 1 ? " -t UTF-8" : "");
-    } else if (encoding->unit > 1) {
-        ctl_note("%s seems to be in UTF-16, but has no byte order mark: its bytes are published "
-                 "as they are. To convert it: iconv -f UTF-16%s -t UTF-8",
-                 source, encoding->is_big_endian ? "BE" : "LE");
+    if (self->has_bom && !self->is_text && self->delimiter.size != 0) {
+        ctl_note("warning: %s begins with a byte order mark: its bytes are published as they are. "
+                 "If it is text, convert it first: `tail -c +4` for UTF-8, or `iconv -f UTF-16 -t "
+                 "UTF-8`",
+                 source);
     }
 }
-
-/* --- lines --- */
 
 /* Read more bytes. Returns 0, also at the end. */
 static int lines_fill(struct lines *self)
 {
-    if (self->is_broken) {
-        return ERR_BAD_FORMAT;
-    }
     if (self->start > 0) {
         buf_consume(&self->text, self->start);
         self->scanned -= self->start;
@@ -139,9 +69,7 @@ static int lines_fill(struct lines *self)
         self->is_cut = true;
         return was_cut ? 0 : ERR_TOO_LARGE;
     }
-    bool is_direct = self->encoding.name != NULL && !is_converted(self);
-    struct buf *target = is_direct ? &self->text : &self->raw;
-    uint8_t *room = buf_try_reserve(target, READ_BYTES);
+    uint8_t *room = buf_try_reserve(&self->text, READ_BYTES);
     if (room == NULL) {
         return ERR_OVERLOADED;
     }
@@ -161,11 +89,7 @@ static int lines_fill(struct lines *self)
         return ERR_IO;
     }
     self->at_end = got == 0;
-    buf_advance(target, (size_t) got);
-    if (!is_direct) {
-        (void) buf_reserve(&self->text, 1); /* even an empty line needs an address */
-        convert(self);
-    }
+    buf_advance(&self->text, (size_t) got);
     return 0;
 }
 
@@ -195,6 +119,10 @@ int lines_next(struct lines *self, struct span *ret_line)
             *ret_line = span_make(self->text.data + self->start, end - self->start);
             self->start = end + (found != NULL ? self->delimiter.size : 0);
             self->scanned = self->start;
+            if (!self->is_handed) {
+                self->has_bom = text_has_bom(*ret_line);
+                *ret_line = self->is_text ? text_skip_bom(*ret_line) : *ret_line;
+            }
             self->is_handed = true;
             self->has_returns = self->has_returns || (found != NULL && found > ret_line->data &&
                                                       found[0] == '\n' && found[-1] == '\r');

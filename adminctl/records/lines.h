@@ -9,13 +9,10 @@
 
 #include "common/base/buf.h"
 #include "common/base/span.h"
-#include "common/base/text.h"
 
 /* Above the highest limit that can be configured for a record. With `is_text`, a line may be
  * longer: JSON needs up to six bytes for one. */
 enum { LINES_LINE_BYTES_MAX = 64 << 20, LINES_TEXT_BYTES_MAX = 256 << 20 };
-
-#define LINES_BROKEN "the input begins as UTF-16 or UTF-32, but this line is not, or is cut off"
 
 struct lines {
     int fd; /* borrowed */
@@ -25,16 +22,14 @@ struct lines {
     /* When this returns true, lines_next waits for no more input, leaves out an incomplete line and
      * reports the end. May be set after lines_init. NULL: wait as long as necessary. */
     bool (*is_stopped)(void);
-    /* Convert the input to UTF-8 without a byte order mark. Not for payloads: they may begin with
-     * any bytes. May be set after lines_init. */
+    /* The input is text: skip a UTF-8 byte order mark. Not for payloads, which may begin with any
+     * bytes. May be set after lines_init. */
     bool is_text;
-    struct text_encoding encoding; /* of the input; its name is NULL until it is known */
-    struct buf raw;                /* read, but not converted yet */
-    bool is_broken;                /* `raw` begins with bytes that are no character */
+    bool has_bom; /* the first line began with a byte order mark */
     bool at_end;
     bool has_returns; /* a line ended with "\r\n", and was returned with the \r */
     bool was_stopped; /* the end was caused by is_stopped */
-    bool is_handed;   /* without a delimiter: the only line was returned or dropped */
+    bool is_handed;   /* a line was returned or dropped */
     bool is_cut;      /* the current line is too long, and its beginning was dropped */
     size_t start;     /* where the next line starts in `text` */
     size_t scanned;   /* no delimiter begins between `start` and here */
@@ -50,12 +45,12 @@ void lines_init_text(struct lines *self, struct span text);
 /* Get the next line, without its delimiter (the last line may have none). Returns 1 with *ret_line
  * (valid until the next call), 0 at the end, or an error: ERR_IO (see errno); ERR_TOO_LARGE: the
  * line is longer than its limit, and the next call continues after it; ERR_OVERLOADED:
- * there is no memory for the line; ERR_BAD_FORMAT: see LINES_BROKEN. */
+ * there is no memory for the line. */
 int lines_next(struct lines *self, struct span *ret_line);
 /* Count the remaining lines. Returns false if that would mean waiting for input. */
 bool lines_count_rest(struct lines *self, uint64_t *ret_count);
 
-/* Tell the user if payloads look like text with a byte order mark, or in UTF-16. */
+/* Warn if the lines are payloads, and the input began with a byte order mark. */
 void lines_note_encoding(const struct lines *self, const char *source);
 
 /* Will lines_next return without waiting? False if unknown. */

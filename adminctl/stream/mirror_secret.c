@@ -27,13 +27,11 @@ static int kafka_secret_make(const char *path, struct span text, struct buf *sec
 
 int mirror_secret_read(const char *from, const char *path, struct buf *secret)
 {
-    LOCAL_SECRET(file);
     LOCAL_SECRET(text);
-    int error = node_conf_load(path, FILE_BYTES_MAX, &file);
-    if (error != 0) { /* the path is not shown: it may be the secret itself */
-        return ctl_refuse(ERR_IO, "cannot read the file of --secret-file: %s", strerror(error));
+    int result = node_conf_load_text("the file of --secret-file", path, FILE_BYTES_MAX, &text);
+    if (result != 0) {
+        return result;
     }
-    text_decode(buf_span(&file), &text);
     if (text_trim(buf_span(&text)).size == 0) {
         return ctl_usage("the file of --secret-file is empty");
     }

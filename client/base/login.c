@@ -82,7 +82,7 @@ static int take_string(struct rg_client *client, struct span text, const char *p
 
 static int take_file(struct rg_client *client)
 {
-    char bytes[4 * (URL_SIZE_MAX + 8)]; /* enough for UTF-32 */
+    char bytes[4 * (URL_SIZE_MAX + 8)]; /* with room for blank lines */
     LOCAL_SECRET(text);
     int fd = open(client->login_file, O_RDONLY | O_CLOEXEC);
     ssize_t size = fd >= 0 ? read(fd, bytes, sizeof(bytes)) : -1;
@@ -94,14 +94,17 @@ static int take_file(struct rg_client *client)
         return error_note(err_from_errno(system_errno), "cannot read %s: %s", client->login_file,
                           strerror(system_errno));
     }
-    text_decode(span_make(bytes, (size_t) size), &text);
-    struct span line = text_trim(buf_span(&text));
-    int result = line.size != 0 && memchr(line.data, '\n', line.size) == NULL
-                     ? take_string(client, line, client->login_file)
-                     : error_note(ERR_USAGE, "%s must have one line: the connection string",
-                                  client->login_file);
+    unsigned bad_line = text_decode(span_make(bytes, (size_t) size), &text);
     explicit_bzero(bytes, sizeof(bytes));
-    return result;
+    if (bad_line != 0) {
+        return error_note(ERR_USAGE, "%s, line %u: " TEXT_NOT_UTF8, client->login_file, bad_line);
+    }
+    struct span line = text_trim(buf_span(&text));
+    if (line.size == 0 || span_find(line, '\n') != line.size) {
+        return error_note(ERR_USAGE, "%s must have one line: the connection string",
+                          client->login_file);
+    }
+    return take_string(client, line, client->login_file);
 }
 
 static int take_server(struct rg_client *client, const char *server)

@@ -1,13 +1,14 @@
 /* cert_name: see the header. Owns nothing. Must never give two different names the same spelling.
- * The spelling is stored and each replica works it out, so it depends on no library or locale. */
+ * The spelling is stored and each replica works it out, so it must not depend on a locale. */
 #include "common/access/cert_name.h"
 
+#include <openssl/asn1.h>
+#include <openssl/err.h>
 #include <stdlib.h>
 
 #include "common/base/hex.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
-#include "common/base/text.h"
 
 enum { NAME_BYTES_MAX = 8192, SIBLINGS_MAX = 16 };
 
@@ -125,32 +126,23 @@ static void put_text(struct span text, struct buf *out)
     }
 }
 
-/* Append the text of an encoded string in UTF-8. Returns false for all other values. */
+/* Append the text of a DER string in UTF-8. Returns false for all other values. */
 static bool der_text(struct span der, struct buf *out)
 {
-    enum { UTF8 = 12, NUMERIC = 18, PRINTABLE = 19, T61 = 20, IA5 = 22, UNIVERSAL = 28, BMP = 30 };
-    size_t head = der.size >= 2 && der.data[1] >= 0x80 ? 2 + (der.data[1] & 0x7fU) : 2;
-    size_t size = 0;
-    if (head > 4 || der.size < head) {
-        return false;
+    enum { ASCII_TYPES = B_ASN1_NUMERICSTRING | B_ASN1_PRINTABLESTRING | B_ASN1_IA5STRING };
+    const uint8_t *at = der.data;
+    const uint8_t *end = span_after(der, der.size).data;
+    ASN1_STRING *string = d2i_ASN1_PRINTABLE(NULL, &at, (long) der.size);
+    uint8_t *utf8 = NULL;
+    if (string != NULL && (ASN1_tag2bit(string->type) & ASCII_TYPES) != 0) {
+        string->type = V_ASN1_UTF8STRING; /* some authorities put UTF-8 there */
     }
-    for (size_t i = head == 2 ? 1 : 2; i < head; i++) {
-        size = size << 8 | der.data[i];
-    }
-    struct span text = span_after(der, head);
-    uint8_t tag = size == text.size ? der.data[0] : 0;
-    if (tag == BMP || tag == UNIVERSAL) {
-        struct text_encoding wide = {.unit = tag == BMP ? 2 : 4, .is_big_endian = true};
-        return text_convert(&wide, &text, out) && text.size == 0;
-    }
-    if (tag == T61) { /* Java and OpenSSL read it as Latin-1 */
-        for (size_t i = 0; i < text.size; i++) {
-            buf_advance(out, utf8_put(buf_reserve(out, 4), text.data[i]));
-        }
-        return true;
-    }
-    buf_append(out, text);
-    return (tag == UTF8 || tag == NUMERIC || tag == PRINTABLE || tag == IA5) && utf8_is_valid(text);
+    int size = string != NULL && at == end ? ASN1_STRING_to_UTF8(&utf8, string) : -1;
+    buf_append(out, span_make(utf8, size > 0 ? (size_t) size : 0));
+    OPENSSL_free(utf8);
+    ASN1_STRING_free(string);
+    ERR_clear_error(); /* or the next TLS call would report this error */
+    return size >= 0 && utf8_is_valid(buf_span(out));
 }
 
 /* Java prints most types so: "1.2.840.113549.1.9.1=#1603614062". */

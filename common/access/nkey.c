@@ -4,7 +4,7 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 
-#include "common/access/base64.h"
+#include "common/base/base64.h"
 
 enum {
     KEY_SIZE = 32,

@@ -6,8 +6,8 @@
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
 
-#include "common/access/base64.h"
 #include "common/access/token.h"
+#include "common/base/base64.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"

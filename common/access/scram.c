@@ -5,9 +5,8 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "common/access/base64.h"
+#include "common/base/base64.h"
 #include "common/base/invariant.h"
-#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
@@ -143,7 +142,7 @@ bool scram_take_first(struct scram *self, struct span message)
         buf_reset(&self->user);
         return false;
     }
-    json_base64(&self->binding, span_make(message.data, message.size - bare.size));
+    base64_encode(&self->binding, span_make(message.data, message.size - bare.size));
     buf_append(&self->nonce, nonce);
     buf_append(&self->said, bare);
     return true;
@@ -153,11 +152,11 @@ void scram_challenge(struct scram *self, struct span salt, uint32_t iterations, 
 {
     uint8_t bytes[NONCE_SIZE];
     entropy_fill(bytes, sizeof(bytes));
-    json_base64(&self->nonce, span_make(bytes, sizeof(bytes)));
+    base64_encode(&self->nonce, span_make(bytes, sizeof(bytes)));
     buf_append_text(answer, "r=");
     buf_append(answer, buf_span(&self->nonce));
     buf_append_text(answer, ",s=");
-    json_base64(answer, salt);
+    base64_encode(answer, salt);
     buf_printf(answer, ",i=%u", iterations);
     buf_append_byte(&self->said, ',');
     buf_append(&self->said, buf_span(answer));
@@ -239,7 +238,7 @@ bool scram_verify(struct scram *self, struct span stored_key, struct span server
     sign(mechanism, server_key.data, buf_span(&self->said), result);
     buf_reset(&self->signature);
     buf_append_text(&self->signature, "v=");
-    json_base64(&self->signature, span_make(result, mechanism->size));
+    base64_encode(&self->signature, span_make(result, mechanism->size));
     return true;
 }
 

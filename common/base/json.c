@@ -116,18 +116,3 @@ void json_quoted(struct buf *out, struct span text)
     }
     buf_append_byte(out, '"');
 }
-
-void json_base64(struct buf *out, struct span bytes)
-{
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    const uint8_t *data = bytes.data;
-    for (size_t i = 0; i < bytes.size; i += 3) {
-        size_t left = bytes.size - i;
-        uint32_t group = (uint32_t) data[i] << 16 | (left > 1 ? (uint32_t) data[i + 1] << 8 : 0) |
-                         (left > 2 ? data[i + 2] : 0);
-        const uint8_t four[] = {(uint8_t) digits[group >> 18], (uint8_t) digits[group >> 12 & 63],
-                                left > 1 ? (uint8_t) digits[group >> 6 & 63] : '=',
-                                left > 2 ? (uint8_t) digits[group & 63] : '='};
-        buf_append(out, span_make(four, sizeof(four)));
-    }
-}

@@ -13,9 +13,6 @@
 void json_quoted(struct buf *out, struct span text);
 void json_unsigned(struct buf *out, uint64_t number);
 
-/* Append bytes in base64, without quotes. */
-void json_base64(struct buf *out, struct span bytes);
-
 /* The length of the first UTF-8 character of a text that is not empty; 0 if it is invalid. */
 size_t utf8_size(struct span text);
 bool utf8_is_valid(struct span text);

@@ -4,9 +4,9 @@
 
 #include <string.h>
 
+#include "common/base/base64.h"
+#include "common/base/hex.h"
 #include "common/base/json.h"
-
-enum { BASE64_INVALID = 64 };
 
 static const char bad_json[] = "it is not a JSON object";
 
@@ -54,14 +54,12 @@ static uint32_t take_hex(struct parser *self)
 {
     uint32_t value = 0;
     for (int i = 0; i < 4; i++) {
-        static const char digits[] = "0123456789abcdef";
-        const char *digit =
-            self->at < self->end && *self->at != 0 ? strchr(digits, *self->at | 0x20) : NULL;
-        if (digit == NULL) {
+        int digit = self->at < self->end ? hex_value(*self->at) : -1;
+        if (digit < 0) {
             (void) parser_fail(self, "\\u must be followed by four hexadecimal digits");
             return 0;
         }
-        value = value << 4 | (uint32_t) (digit - digits);
+        value = value << 4 | (uint32_t) digit;
         self->at++;
     }
     return value;
@@ -139,39 +137,15 @@ struct text parser_text(struct parser *self)
     return (struct text){0};
 }
 
-static uint32_t base64_value(uint8_t digit)
-{
-    return digit >= 'A' && digit <= 'Z'   ? digit - 'A'
-           : digit >= 'a' && digit <= 'z' ? digit - 'a' + 26
-           : digit >= '0' && digit <= '9' ? digit - '0' + 52
-           : digit == '+'                 ? 62
-           : digit == '/'                 ? 63
-                                          : BASE64_INVALID;
-}
-
 struct text parser_base64(struct parser *self)
 {
     struct text text = parser_text(self);
-    while (text.size > 0 && text.data[text.size - 1] == '=') {
-        text.size--;
+    if (!base64_decode_to(BASE64_STANDARD, span_make(text.data, text.size), text.data,
+                          &text.size)) {
+        (void) parser_fail(self, "a text is not base64, or is cut off");
+        return (struct text){0};
     }
-    uint8_t *out = text.data;
-    uint32_t bits = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        uint32_t value = base64_value(text.data[i]);
-        if (value == BASE64_INVALID) {
-            (void) parser_fail(self, "a text is not base64");
-            return (struct text){0};
-        }
-        bits = bits << 6 | value;
-        if (i % 4 != 0) {
-            *out++ = (uint8_t) (bits >> (6 - 2 * (i % 4)));
-        }
-    }
-    if (text.size % 4 == 1) {
-        (void) parser_fail(self, "a text in base64 is cut off");
-    }
-    return (struct text){text.data, (size_t) (out - text.data)};
+    return text;
 }
 
 /* --- objects --- */

@@ -1,6 +1,7 @@
 /* json_writer: see the header. Must never take back a byte that it has written. */
 #include "common/base/json_writer.h"
 
+#include "common/base/base64.h"
 #include "common/base/invariant.h"
 #include "common/base/json.h"
 
@@ -92,7 +93,7 @@ void json_put_base64(struct json_writer *self, const char *name, struct span byt
 {
     struct buf *out = value_begin(self, name);
     buf_append_byte(out, '"');
-    json_base64(out, bytes);
+    base64_encode(out, bytes);
     buf_append_byte(out, '"');
 }
 

@@ -1,5 +1,6 @@
-/* text: reads text as editors and shells save it: UTF-8, UTF-16 or UTF-32, with or without a byte
- * order mark, and with any line ends. */
+/* text: reads the text files and request bodies of users. They must be UTF-8, with or without a
+ * byte order mark (BOM), and may have any line ends. Other encodings are refused, never guessed.
+ * Payloads are bytes, and do not pass through here. */
 #ifndef COMMON_BASE_TEXT_H
 #define COMMON_BASE_TEXT_H
 
@@ -9,26 +10,20 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 
-enum { TEXT_MARK_SIZE_MAX = 4 };
+/* The end of a message about a file, after its name and line. */
+#define TEXT_NOT_UTF8 "not UTF-8: convert it with `iconv -f UTF-16 -t UTF-8` (or -f WINDOWS-1252)"
 
-struct text_encoding {
-    const char *name; /* "UTF-8", "UTF-16" or "UTF-32" */
-    size_t unit;      /* bytes: 1, 2 or 4 */
-    bool is_big_endian;
-    size_t mark_size; /* of the byte order mark; 0: there is none, so the encoding is a guess */
-};
+/* Append a whole file, without its BOM and with \n for each line end. Returns 0; or the number of
+ * the first line that text_is_utf8 refuses, and then appends nothing. No copy of the text is left
+ * in freed memory, so it may be a secret. */
+__attribute__((warn_unused_result)) unsigned text_decode(struct span file, struct buf *out);
 
-/* Find the encoding from the first bytes of a text. The guess assumes that it begins with ASCII. */
-struct text_encoding text_encoding_of(struct span start);
-
-/* Append the characters of *rest to `out` in UTF-8, and advance *rest. An incomplete character at
- * the end stays there. Returns false if it stops at bytes that are no character. UTF-8 is copied
- * without a check. */
-bool text_convert(const struct text_encoding *encoding, struct span *rest, struct buf *out);
-
-/* Append a whole file in UTF-8, without a byte order mark and with \n for each line end. What is no
- * character in UTF-16 or UTF-32 becomes U+FFFD. No copy of the text is left in freed memory. */
-void text_decode(struct span file, struct buf *out);
+/* Is it valid UTF-8 without a NUL? The NULs give away UTF-16 that has no BOM. */
+bool text_is_utf8(struct span text);
+/* The text without the BOM of UTF-8, if it begins with one. */
+struct span text_skip_bom(struct span text);
+/* Does it begin with the BOM of UTF-8 or UTF-16? For warnings about bytes that may be text. */
+bool text_has_bom(struct span bytes);
 
 /* The text without spaces, tabs and line ends around it. */
 struct span text_trim(struct span text);

@@ -4,7 +4,7 @@
 #define COMMON_DAEMON_ADMISSION_H
 
 #include "common/base/buf.h"
-#include "common/wire/invitation.h"
+#include "common/daemon/invitation.h"
 
 /* Ask the nodes in the token, one after the other, to admit this machine, and write
  * DATA_DIR/node-key. `advertise`: the address for other nodes; "": the one from which the cluster

@@ -2,7 +2,6 @@
  * checksum that includes the password. */
 #include "common/gateways/java_store.h"
 
-#include <ctype.h>
 #include <dlfcn.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -13,64 +12,11 @@
 
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
+#include "common/base/pem.h"
 
 #define WRONG_PASSWORD "its password is wrong or missing, or the file is damaged"
 
-enum { PEM_LINE = 64, DIGEST = SHA_DIGEST_LENGTH, JKS_KEY = 1, JKS_CERTIFICATE = 2 };
-
-/* --- PEM --- */
-
-static void pem_add(const char *label, struct span der, struct buf *out)
-{
-    buf_printf(out, "-----BEGIN %s-----\n", label);
-    while (der.size != 0) {
-        size_t size = min_u64(der.size, (size_t) PEM_LINE / 4 * 3);
-        int written = EVP_EncodeBlock(buf_reserve(out, PEM_LINE + 1), der.data, (int) size);
-        buf_advance(out, (size_t) written);
-        buf_append_byte(out, '\n');
-        der = span_after(der, size);
-    }
-    buf_printf(out, "-----END %s-----\n", label);
-}
-
-/* Cut off the text before the next five dashes, and return it. */
-static struct span pem_take(struct span *rest)
-{
-    const uint8_t *dashes = rest->size != 0 ? memmem(rest->data, rest->size, "-----", 5) : NULL;
-    struct span taken = {rest->data, dashes != NULL ? (size_t) (dashes - rest->data) : rest->size};
-    *rest = dashes != NULL ? span_after(*rest, taken.size + 5) : span_of("");
-    return taken;
-}
-
-/* Append the blocks that have keys to `keys`, unless that is NULL, and the others to `others`. */
-static void pem_read(struct span text, struct buf *others, struct buf *keys)
-{
-    while (text.size != 0) {
-        struct span label = pem_take(&text);
-        if (!span_begins_with(label, span_of("BEGIN "))) {
-            continue;
-        }
-        label = span_after(label, strlen("BEGIN "));
-        struct span body = pem_take(&text);
-        struct buf *out = memmem(label.data, label.size, "KEY", 3) != NULL ? keys : others;
-        if (out == NULL) {
-            continue;
-        }
-        buf_printf(out, "-----BEGIN %.*s-----", (int) label.size, label.data);
-        for (size_t i = 0, count = 0; i < body.size; i++) {
-            if (!isspace(body.data[i])) {
-                buf_append_text(out, count++ % PEM_LINE == 0 ? "\n" : "");
-                buf_append_byte(out, body.data[i]);
-            }
-        }
-        buf_printf(out, "\n-----END %.*s-----\n", (int) label.size, label.data);
-    }
-}
-
-void java_store_mend_pem(struct span text, struct buf *out)
-{
-    pem_read(text, out, out);
-}
+enum { DIGEST = SHA_DIGEST_LENGTH, JKS_KEY = 1, JKS_CERTIFICATE = 2 };
 
 /* --- PKCS #12 --- */
 
@@ -256,7 +202,7 @@ const char *java_store_read(const struct java_store *store, struct buf *certific
     } else if (span_begins_with(store->bytes, span_make("\xFE\xED\xFE\xED\0\0\0\2", 8))) {
         problem = jks_read(store, certificates, key);
     } else {
-        pem_read(store->bytes, certificates, key);
+        pem_mend(store->bytes, certificates, key);
     }
     PKCS12_free(file);
     ERR_clear_error();

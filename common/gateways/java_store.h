@@ -15,7 +15,4 @@ struct java_store {
 const char *java_store_read(const struct java_store *store, struct buf *certificates,
                             struct buf *key);
 
-/* Java accepts PEM text with any spaces, also on one line. Append it as OpenSSL needs it. */
-void java_store_mend_pem(struct span text, struct buf *out);
-
 #endif

@@ -6,7 +6,7 @@
 
 #include "common/base/json.h"
 #include "common/base/str.h"
-#include "common/show/position.h"
+#include "common/schedule/date.h"
 
 /* The last `count` digits of the number, and the sign that follows them. */
 static void digits_append(struct buf *out, int number, size_t count, uint8_t sign)
@@ -47,22 +47,12 @@ void jet_time_put(struct json_writer *out, const char *name, uint64_t us)
 
 uint64_t jet_time_read(struct span time)
 {
-    char text[64] = "@";
-    struct position position = {0};
-    struct tm zone = {0};
-    if (time.size < 6 || str_copy(text + 1, sizeof(text) - 1, time) != 0) {
+    const uint64_t day_us = UINT64_C(86400) * 1000000;
+    uint64_t us = 0;
+    if (!date_read(time, &us)) {
         return 0;
     }
-    if (strncmp(text + 1, "1970-01-02", 10) < 0 && time.data[0] >= '0') {
-        return 1; /* clients' times for "from the beginning" */
-    }
-    char *end = text + 1 + time.size - 6;
-    if ((*end == '+' || *end == '-') && strptime(end, "%z", &zone) != NULL) {
-        *end = '\0';
-    }
-    return position_parse(text, &position) == 0
-               ? position.value - (uint64_t) zone.tm_gmtoff * 1000000
-               : 0;
+    return us < day_us ? 1 : us; /* clients write 1970 or the year 1 for "from the beginning" */
 }
 
 uint64_t jet_duration_ms(struct span text)

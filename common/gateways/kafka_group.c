@@ -4,6 +4,7 @@
 #include <openssl/sha.h>
 
 #include "common/base/foreign_name.h"
+#include "common/base/hex.h"
 #include "common/base/label.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
@@ -13,7 +14,6 @@
 #define NAME_SETTING "kafka.group.name"
 
 enum { START_SIZE = 65, OTHER_LINES_SIZE = 1024 };
-static const char HEX[] = "0123456789abcdef";
 
 /* Encode no more of a long name than shows that it is long. */
 static void encode_start(struct buf *out, struct span name)
@@ -37,10 +37,7 @@ void kafka_group_native(struct buf *out, struct span name)
         (void) SHA256(name.data, name.size, sum); /* it returns `sum` */
         out->size = begin + START_SIZE;
         buf_append_byte(out, '.');
-        for (size_t i = 0; i < sizeof(sum); i++) {
-            const char pair[] = {HEX[sum[i] >> 4], HEX[sum[i] & 15]};
-            buf_append(out, span_make(pair, sizeof(pair)));
-        }
+        hex_append(out, span_make(sum, sizeof(sum)));
     }
 }
 

@@ -1,6 +1,7 @@
 /* kafka_login: see the header. */
 #include "common/gateways/kafka_login.h"
 
+#include "common/base/pem.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/gateways/java_store.h"
@@ -125,7 +126,7 @@ static const char *property_translate(const char *key, const char *value, struct
         return jaas_translate(value, out);
     } else if (pem_name(name) != NULL) {
         LOCAL_SECRET(pem);
-        java_store_mend_pem(span_of(value), &pem);
+        pem_mend(span_of(value), &pem, &pem);
         properties_add(out, pem_name(name), buf_span(&pem));
         return pem.size != 0 ? NULL : "the value must be PEM text";
     } else {

@@ -2,8 +2,8 @@
 #include "common/gateways/properties.h"
 
 #include <ctype.h>
-#include <stdlib.h>
 
+#include "common/base/json_reader.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 
@@ -17,22 +17,21 @@ static bool continues(struct span line)
     return count % 2 == 1;
 }
 
-/* Append a run of \uXXXX, and return what follows it. */
+/* Append a run of \uXXXX, which means the same as in JSON. Returns what follows the run. */
 static const char *unescape_units(const char *text, struct buf *out)
 {
-    static const struct text_encoding utf16 = {.name = "UTF-16", .unit = 2, .is_big_endian = true};
-    LOCAL_SECRET(units);
-    for (; strncmp(text, "\\u", 2) == 0 && strspn(text + 2, "0123456789abcdefABCDEF") >= 4;
-         text += 6) {
-        unsigned long unit = strtoul(STR_FORMAT(5, "%.4s", text + 2), NULL, 16);
-        buf_append_byte(&units, (uint8_t) (unit >> 8));
-        buf_append_byte(&units, (uint8_t) unit);
+    LOCAL_SECRET(json);
+    const char *end = text;
+    while (strncmp(end, "\\u", 2) == 0 && strspn(end + 2, "0123456789abcdefABCDEF") >= 4) {
+        end += strlen("\\u0000");
     }
-    struct span rest = buf_span(&units);
-    if (rest.size != 0 && (!text_convert(&utf16, &rest, out) || rest.size != 0)) {
-        buf_append_byte(out, '?');
+    if (end != text) {
+        buf_printf(&json, "\"%.*s\"", (int) (end - text), text);
+        struct parser parser = {json.data, json.data + json.size, NULL};
+        struct text plain = parser_text(&parser);
+        buf_append(out, parser.problem == NULL ? span_make(plain.data, plain.size) : span_of("?"));
     }
-    return text;
+    return end;
 }
 
 static void unescape(const char *text, struct buf *out)

@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
-#include <strings.h>
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/run/conf_text.h"
@@ -16,8 +16,7 @@ enum { FILE_SIZE_MAX = 1 << 20 };
 
 struct span aws_variable(const char *name)
 {
-    const char *value = getenv(name);
-    return text_trim(span_or_empty(value));
+    return text_trim(span_or_empty(getenv(name)));
 }
 
 struct span aws_profile_named(void)
@@ -43,7 +42,7 @@ int aws_file_load(struct aws_file *self, enum aws_file_kind kind, struct buf *pr
         path = span_of(kind == AWS_CONFIG ? "~/.aws/config" : "~/.aws/credentials");
     }
     *self = (struct aws_file){.kind = kind};
-    if (path.size >= 2 && memcmp(path.data, "~/", 2) == 0) {
+    if (span_begins_with(path, span_of("~/"))) {
         buf_append(&self->path, aws_variable("HOME"));
         path = span_after(path, 1);
     }
@@ -51,7 +50,7 @@ int aws_file_load(struct aws_file *self, enum aws_file_kind kind, struct buf *pr
     LOCAL_FD(fd, open(buf_text(&self->path), O_RDONLY | O_CLOEXEC));
     int error = fd < 0 ? errno : conf_text_load(fd, FILE_SIZE_MAX, &bytes);
     if (error == 0) {
-        text_decode(buf_span(&bytes), &self->text);
+        self->bad_line = text_decode(buf_span(&bytes), &self->text);
     }
     for (size_t i = 0; i + 1 < self->text.size; i++) {
         if (memcmp(self->text.data + i, "\u00a0", 2) == 0) { /* a no-break space of a web page */
@@ -126,14 +125,11 @@ static const char *take_section(struct search *self, struct span line)
 /* Split at the first = or :. The name is empty if the line has none. */
 static struct span split(struct span line, struct span *ret_value)
 {
-    size_t at = 0;
-    while (at < line.size && line.data[at] != '=' && line.data[at] != ':') {
-        at++;
-    }
+    size_t at = min_u64(span_find(line, '='), span_find(line, ':'));
     if (at == line.size) {
         return (struct span){0};
     }
-    *ret_value = text_trim(span_make(line.data + at + 1, line.size - at - 1));
+    *ret_value = text_trim(span_after(line, at + 1));
     return text_trim(span_make(line.data, at));
 }
 
@@ -198,6 +194,10 @@ int aws_file_get(struct aws_file *self, const struct aws_query *query, struct aw
 {
     struct search search = {.file = self, .query = query};
     *ret_value = (struct aws_value){0};
+    if (self->bad_line != 0) {
+        buf_printf(problem, "%s, line %u: " TEXT_NOT_UTF8, buf_text(&self->path), self->bad_line);
+        return ERR_BAD_FORMAT;
+    }
     for (struct span rest = buf_span(&self->text); rest.size != 0;) {
         search.line++;
         const char *wrong = take_line(&search, str_take(&rest, '\n'));

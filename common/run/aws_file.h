@@ -4,7 +4,8 @@
  * - A setting is NAME = VALUE or NAME: VALUE. Its name may have capitals.
  * - Lines that are indented further than a setting belong to it.
  * - [DEFAULT] has settings for all sections.
- * It also accepts byte order marks, UTF-16, and sections that occur twice but do not disagree. */
+ * It also accepts a byte order mark, and sections that occur twice but do not disagree.
+ * inih and GKeyFile have other rules for indentation, and inih cuts long names of sections. */
 #ifndef COMMON_RUN_AWS_FILE_H
 #define COMMON_RUN_AWS_FILE_H
 
@@ -17,7 +18,8 @@ enum aws_file_kind { AWS_CREDENTIALS, AWS_CONFIG };
 struct aws_file {
     enum aws_file_kind kind;
     struct buf path;
-    struct buf text; /* see text_decode */
+    struct buf text;
+    unsigned bad_line; /* the first line that is not UTF-8; 0: none */
 };
 
 /* Read the file that AWS_SHARED_CREDENTIALS_FILE or AWS_CONFIG_FILE names, or else the one in

@@ -12,7 +12,6 @@
 #include "common/base/err.h"
 #include "common/base/text.h"
 #include "common/base/str.h"
-#include "common/wire/pb.h"
 
 enum { DEPTH_MAX = 32, NAME_MAX_SIZE = 255, LOAD_STEP = 16 << 10 };
 
@@ -110,19 +109,9 @@ static int refuse(struct parser *self, const char *wanted)
     return ERR_BAD_FORMAT;
 }
 
-/* The quotation mark that comes next, straight or typographic: '"' or '\'', 0 when there is
- * none. */
-static char quote_next(const struct parser *self, size_t *ret_size)
+static bool is_at_quote(const struct parser *self)
 {
-    static const char *const marks[] = {"\"", "\u201c", "\u201d", "\u201e",
-                                        "'",  "\u2018", "\u2019", "\u201a"};
-    for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++) {
-        if (begins(self, marks[i])) {
-            *ret_size = strlen(marks[i]);
-            return i < 4 ? '"' : '\'';
-        }
-    }
-    return 0;
+    return *self->at == '"' || *self->at == '\'';
 }
 
 /* Read one character of a quoted text, or an escape sequence. */
@@ -150,17 +139,12 @@ static void character_take(struct parser *self)
     move(self, 1);
 }
 
-/* Read a text in quotes. A typographic quote may be closed by any quote of its kind (single or
- * double), because their order differs between languages. */
+/* Read a text in single or double quotes. */
 static int quoted_take(struct parser *self)
 {
     unsigned line = self->line;
-    size_t size = 0;
-    char quote = quote_next(self, &size);
-    bool is_straight = size == 1;
-    self->at += size;
-    const char *begin = self->at;
-    while (quote_next(self, &size) != quote || (is_straight && size != 1)) {
+    char quote = *self->at++;
+    while (*self->at != quote) {
         if (*self->at == '\0') {
             self->line = line;
             buf_append_text(self->problem, "this text has no closing quote");
@@ -168,16 +152,11 @@ static int quoted_take(struct parser *self)
         }
         character_take(self);
     }
-    if (!pb_is_text(span_make(begin, (size_t) (self->at - begin)))) {
-        self->line = line;
-        buf_append_text(self->problem, "not UTF-8: save the file as UTF-8");
-        return ERR_BAD_FORMAT;
-    }
     if (self->value.size != 0 && memchr(self->value.data, '\0', self->value.size) != NULL) {
         buf_append_text(self->problem, "a text cannot hold a NUL");
         return ERR_BAD_FORMAT;
     }
-    self->at += size;
+    self->at++;
     self->open_line = self->line != line ? line : self->open_line;
     return 0;
 }
@@ -232,8 +211,8 @@ static int word_take(struct parser *self)
     if (*self->at != '\0' && strchr(BLANKS ";,})]#@", *self->at) == NULL && !begins(self, "//") &&
         !begins(self, "/*") && !begins(self, "\u00a0")) {
         char shown[8];
-        buf_printf(self->problem, "a text with '%s' in it must be in quotes",
-                   shown_next(self, shown));
+        buf_printf(self->problem, "a text with '%s' in it must be in %squotes",
+                   shown_next(self, shown), isascii(*self->at) ? "" : "straight (\") ");
         return ERR_BAD_FORMAT;
     }
     number_tidy(&self->value);
@@ -335,7 +314,6 @@ static int elements_take(struct parser *self, config_setting_t *list, char end, 
 static int value_take(struct parser *self, config_setting_t *parent, const char *name,
                       unsigned line, unsigned depth)
 {
-    size_t size = 0;
     int error = 0;
     skip(self);
     bool is_group = *self->at == '{';
@@ -357,10 +335,10 @@ static int value_take(struct parser *self, config_setting_t *parent, const char 
         return error;
     }
     buf_reset(&self->value);
-    if (quote_next(self, &size) == 0) {
+    if (!is_at_quote(self)) {
         error = word_take(self);
     }
-    while (error == 0 && quote_next(self, &size) != 0) { /* join consecutive texts */
+    while (error == 0 && is_at_quote(self)) { /* join consecutive texts */
         error = quoted_take(self);
         skip(self);
     }
@@ -380,16 +358,14 @@ int conf_text_parse(struct span text, config_t *ret_config, unsigned *ret_line, 
 {
     LOCAL_BUF(decoded);
     struct parser parser = {.line = 1, .problem = problem};
-    int error = 0;
-    *ret_line = 0;
-    text_decode(text, &decoded);
-    if (decoded.size != 0 && memchr(decoded.data, '\0', decoded.size) != NULL) {
-        buf_append_text(problem, "holds a NUL byte: not a text file");
+    *ret_line = text_decode(text, &decoded);
+    if (*ret_line != 0) {
+        buf_append_text(problem, TEXT_NOT_UTF8);
         return ERR_BAD_FORMAT;
     }
     parser.at = buf_text(&decoded);
     config_init(ret_config);
-    error = members_take(&parser, config_root_setting(ret_config), '\0', 0);
+    int error = members_take(&parser, config_root_setting(ret_config), '\0', 0);
     if (error != 0) {
         *ret_line = parser.line;
         config_destroy(ret_config);

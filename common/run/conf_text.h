@@ -1,7 +1,6 @@
-/* conf_text: reads configuration files of daemons and adminctl, in libconfig's language. It also
- * accepts what people write and editors save: UTF-16 and byte order marks, any line ends, keys with
- * dots (listen.port = 7470;), typographic quotes, and single words and numbers with a unit without
- * quotes. */
+/* conf_text: reads configuration files of daemons and adminctl, in libconfig's language and in
+ * UTF-8. It also accepts keys with dots (listen.port = 7470;), single quotes, and single words and
+ * numbers with a unit without quotes. */
 #ifndef COMMON_RUN_CONF_TEXT_H
 #define COMMON_RUN_CONF_TEXT_H
 
@@ -17,7 +16,7 @@ int conf_text_load(int fd, size_t size_max, struct buf *out);
 
 /* Parse a text. All values in the tree are strings, numbers in decimal. `[ ]` is a list like `( )`.
  * Returns 0, and the caller frees the result with config_destroy; or ERR_BAD_FORMAT, with the
- * reason in `problem` and its line in *ret_line (0: the whole file). */
+ * reason in `problem` and its line in *ret_line. */
 int conf_text_parse(struct span text, config_t *ret_config, unsigned *ret_line,
                     struct buf *problem);
 

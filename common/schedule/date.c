@@ -10,8 +10,11 @@
 #include "common/schedule/zone.h"
 
 #define SECOND_US UINT64_C(1000000)
+/* Far after any date, but too small to cause an overflow. */
+#define SECONDS_MAX UINT64_C(1000000000000)
 
 enum { DIGITS_OF_SECONDS = 10, DIGITS_OF_MS = 13 };
+enum rounding { ROUND_DOWN, ROUND_UP };
 
 static bool sign_take(struct span *rest, const char *signs)
 {
@@ -34,8 +37,8 @@ static bool number_take(struct span *rest, size_t digits, unsigned highest, int 
     return true;
 }
 
-/* It rounds up, so that no timer is early. */
-static uint64_t fraction_take_us(struct span *rest)
+/* Cut off a fraction of a second, such as ".25", if there is one. */
+static uint64_t fraction_take_us(struct span *rest, enum rounding rounding)
 {
     uint64_t us = 0;
     bool has_more = false;
@@ -46,10 +49,12 @@ static uint64_t fraction_take_us(struct span *rest)
             has_more |= unit == 0 && digit != 0;
         }
     }
-    return us + has_more;
+    return us + (has_more && rounding == ROUND_UP);
 }
 
-static bool local_take(struct span *rest, int64_t *ret_local_s, uint64_t *ret_fraction_us)
+/* Cut off a date and its time of day, up to the zone. */
+static bool local_take(struct span *rest, enum rounding rounding, int64_t *ret_local_s,
+                       uint64_t *ret_fraction_us)
 {
     struct tm date = {0};
     int month = 0;
@@ -67,7 +72,7 @@ static bool local_take(struct span *rest, int64_t *ret_local_s, uint64_t *ret_fr
             if (!number_take(rest, 2, 59, &date.tm_sec)) {
                 return false;
             }
-            *ret_fraction_us = fraction_take_us(rest);
+            *ret_fraction_us = fraction_take_us(rest, rounding);
         }
     }
     date.tm_year -= 1900;
@@ -76,14 +81,14 @@ static bool local_take(struct span *rest, int64_t *ret_local_s, uint64_t *ret_fr
     return date.tm_mon == month - 1; /* timegm moves 30 February into March */
 }
 
-/* Z, +02:00, -0530 or +02. */
+/* Read Z, +02:00, -0530 or +02. A space counts as +. */
 static bool offset_read(struct span text, int64_t *ret_offset_s)
 {
     int64_t minute_s = span_begins_with(text, span_of("-")) ? -60 : 60;
     int hours = 0;
     int minutes = 0;
     if (!sign_take(&text, "Zz") &&
-        (!sign_take(&text, "+-") || !number_take(&text, 2, 23, &hours) ||
+        (!sign_take(&text, "+- ") || !number_take(&text, 2, 23, &hours) ||
          ((sign_take(&text, ":") || text.size != 0) && !number_take(&text, 2, 59, &minutes)))) {
         return false;
     }
@@ -91,21 +96,57 @@ static bool offset_read(struct span text, int64_t *ret_offset_s)
     return text.size == 0;
 }
 
-static bool number_read(struct span text, uint64_t *ret_us)
+static bool seconds_read(struct span text, enum rounding rounding, uint64_t *ret_us)
 {
-    size_t digits = span_find(text, '.');
-    uint64_t number = 0;
-    if ((digits != DIGITS_OF_SECONDS && digits != DIGITS_OF_MS) || text.data[0] == '0' ||
-        str_to_u64(span_make(text.data, digits), &number) != 0) {
+    struct span fraction = span_after(text, span_find(text, '.'));
+    uint64_t seconds = 0;
+    if (str_to_u64(str_take(&text, '.'), &seconds) != 0 || seconds > SECONDS_MAX) {
         return false;
     }
-    text = span_after(text, digits);
-    uint64_t us =
-        digits == DIGITS_OF_MS ? number * 1000 : number * SECOND_US + fraction_take_us(&text);
-    if (text.size == 0) {
+    uint64_t us = seconds * SECOND_US + fraction_take_us(&fraction, rounding);
+    if (fraction.size == 0) {
         *ret_us = us;
     }
-    return text.size == 0;
+    return fraction.size == 0;
+}
+
+/* Read seconds or milliseconds since 1970. The number of digits tells which. */
+static bool number_read(struct span text, uint64_t *ret_us)
+{
+    uint64_t ms = 0;
+    if (span_begins_with(text, span_of("0"))) {
+        return false;
+    }
+    if (text.size == DIGITS_OF_MS && str_to_u64(text, &ms) == 0) {
+        *ret_us = ms * 1000;
+        return true;
+    }
+    return span_find(text, '.') == DIGITS_OF_SECONDS && seconds_read(text, ROUND_UP, ret_us);
+}
+
+/* Dates before 1970 give 1, because 0 means "no date". */
+static uint64_t us_of(int64_t utc_s, uint64_t fraction_us)
+{
+    return utc_s > 0 ? (uint64_t) utc_s * SECOND_US + fraction_us : 1;
+}
+
+bool date_read(struct span text, uint64_t *ret_us)
+{
+    int64_t local_s = 0;
+    int64_t offset_s = 0;
+    uint64_t fraction_us = 0;
+    if (!local_take(&text, ROUND_DOWN, &local_s, &fraction_us) ||
+        (text.size != 0 && !span_is(str_trim(text), "UTC") && !offset_read(text, &offset_s) &&
+         !offset_read(str_trim(text), &offset_s))) {
+        return false;
+    }
+    *ret_us = us_of(local_s - offset_s, fraction_us);
+    return true;
+}
+
+bool date_read_seconds(struct span text, uint64_t *ret_us)
+{
+    return seconds_read(text, ROUND_DOWN, ret_us);
 }
 
 static int refuse(struct buf *why, struct span text, const char *reason)
@@ -128,7 +169,7 @@ int date_parse(struct span text, struct span zone, struct buf *why, uint64_t *re
     if (result != 0 || number_read(rest, ret_us)) {
         return result;
     }
-    if (!local_take(&rest, &local_s, &fraction_us)) {
+    if (!local_take(&rest, ROUND_UP, &local_s, &fraction_us)) {
         return refuse(why, text, "is not a date");
     }
     rest = str_trim(rest);
@@ -144,7 +185,7 @@ int date_parse(struct span text, struct span zone, struct buf *why, uint64_t *re
         }
         offset_s = local_s - zone_reaches_s(rules, local_s);
     }
-    *ret_us = local_s > offset_s ? (uint64_t) (local_s - offset_s) * SECOND_US + fraction_us : 1;
+    *ret_us = us_of(local_s - offset_s, fraction_us);
     return 0;
 }
 

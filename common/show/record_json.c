@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 
+#include "common/base/base64.h"
 #include "common/base/causes.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
@@ -24,7 +25,7 @@ void record_json_field(struct buf *out, const char *name, struct span bytes)
         return;
     }
     buf_append(out, LITERAL("_base64\": \""));
-    json_base64(out, bytes);
+    base64_encode(out, bytes);
     buf_append_byte(out, '"');
 }
 
@@ -351,10 +352,12 @@ const char *record_json_parse_many(uint8_t *line, size_t size, struct record_jso
 {
     struct parser whole = {.at = line, .end = line + size};
     struct parser *parser = &whole;
-    const struct text_encoding encoding = text_encoding_of(span_make(line, size));
-    parser->at += encoding.unit == 1 ? encoding.mark_size : 0; /* files may have been joined */
-    struct span text = text_trim(span_make(parser->at, (size_t) (parser->end - parser->at)));
-    if (!parser_take(parser, '{') || span_is(text, "{")) {
+    struct span text = text_skip_bom(span_make(line, size)); /* files may have been joined */
+    if (!text_is_utf8(text)) {
+        return "it is " TEXT_NOT_UTF8;
+    }
+    parser->at += size - text.size;
+    if (!parser_take(parser, '{') || span_is(text_trim(text), "{")) {
         (void) parser_fail(parser, RECORD_JSON_NO_OBJECT);
     }
     take_record(parser, headers, headers_max, ret_record, unknown, ud);

@@ -1,6 +1,7 @@
 /* timers: see the header. Checks nothing: the server does. */
 #include "common/show/timers.h"
 
+#include "common/base/base64.h"
 #include "common/base/clock.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
@@ -84,7 +85,7 @@ static void put_bytes(struct output *out, const char *name, struct span bytes)
         output_text(out, name, bytes);
         return;
     }
-    json_base64(&text, bytes);
+    base64_encode(&text, bytes);
     output_text(out, STR_FORMAT(32, "%s_base64", name), buf_span(&text));
 }
 

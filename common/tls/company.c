@@ -15,6 +15,8 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/pem.h"
+#include "common/base/text.h"
 #include "common/tls/private.h"
 
 enum { FILE_BYTES_MAX = 64 << 10, TRIAL_STEPS = 4, NAME_SIZE = 80 };
@@ -57,8 +59,16 @@ bool company_file_read(const char *setting, const char *path, struct buf *out, s
     }
     if (cause != NULL) {
         buf_printf(flaw, "%s: cannot read %s: %s", setting, path, cause);
+        return false;
     }
-    return cause == NULL;
+    /* OpenSSL would skip a block in UTF-16, even after good ones. DER is no text at all. */
+    LOCAL_SECRET(text);
+    if (memmem(out->data, out->size, "B\0E\0G\0I\0N", 9) != NULL) {
+        buf_printf(flaw, "%s: %s, line %u: " TEXT_NOT_UTF8, setting, path,
+                   text_decode(buf_span(out), &text));
+        return false;
+    }
+    return true;
 }
 
 static size_t count_of(const struct buf *content, const char *text)
@@ -69,35 +79,6 @@ static size_t count_of(const struct buf *content, const char *text)
         count += memcmp(content->data + at, text, size) == 0;
     }
     return count;
-}
-
-/* If the content is PEM, remove what editors and shells add: byte order marks, the zeros of UTF-16,
- * carriage returns and indentation. Separate blocks that were joined without a newline. Returns
- * false, and changes nothing, if it is not PEM. */
-static bool pem_clean(struct buf *content)
-{
-    struct buf clean = {0};
-    size_t dashes = 0;
-    (void) buf_reserve(&clean, 2 * content->size); /* so that no copy of a key is left behind */
-    for (size_t i = 0; i < content->size; i++) {
-        uint8_t byte = content->data[i];
-        bool is_first = clean.size == 0 || clean.data[clean.size - 1] == '\n';
-        bool is_blank = byte == ' ' || byte == '\t';
-        if (byte == 0 || byte > '~' || byte == '\r' || (is_first && is_blank)) {
-            continue;
-        }
-        dashes = byte == '-' ? dashes + 1 : 0;
-        if (dashes == strlen("-----") + 1) {
-            buf_append_byte(&clean, '\n');
-        }
-        buf_append_byte(&clean, byte);
-    }
-    bool is_pem = count_of(&clean, "-----BEGIN ") != 0;
-    buf_erase(is_pem ? content : &clean);
-    if (is_pem) {
-        *content = clean;
-    }
-    return is_pem;
 }
 
 static bool is_pkcs12(const struct buf *content)
@@ -118,11 +99,13 @@ static BIO *bio_of(const struct buf *content)
 
 static const char PKCS12_CAUSE[] = "is a PKCS #12 bundle: unpack it with openssl pkcs12 -noenc";
 
-const char *company_file_parse(struct buf *content, STACK_OF(X509) * all)
+const char *company_file_parse(const struct buf *content, STACK_OF(X509) * all)
 {
     char none[] = ""; /* a password, because OpenSSL would ask for one on the terminal */
-    bool is_pem = pem_clean(content);
-    BIO *bio = bio_of(content);
+    LOCAL_SECRET(pem);
+    pem_mend(buf_span(content), &pem, &pem);
+    bool is_pem = pem.size != 0;
+    BIO *bio = bio_of(is_pem ? &pem : content);
     X509 *next = NULL;
     size_t left = content->size;
     while ((next = is_pem ? PEM_read_bio_X509_AUX(bio, NULL, NULL, none)
@@ -149,11 +132,13 @@ const char *company_file_parse(struct buf *content, STACK_OF(X509) * all)
 }
 
 /* Returns NULL, or what is wrong with the file. */
-static const char *key_parse(struct buf *content, EVP_PKEY **ret_key)
+static const char *key_parse(const struct buf *content, EVP_PKEY **ret_key)
 {
     char none[] = ""; /* a password, because OpenSSL would ask for one on the terminal */
-    bool is_pem = pem_clean(content);
-    BIO *bio = bio_of(content);
+    LOCAL_SECRET(pem);
+    pem_mend(buf_span(content), &pem, &pem);
+    bool is_pem = pem.size != 0;
+    BIO *bio = bio_of(is_pem ? &pem : content);
     *ret_key =
         is_pem ? PEM_read_bio_PrivateKey(bio, NULL, NULL, none) : d2i_PrivateKey_bio(bio, NULL);
     BIO_free(bio);

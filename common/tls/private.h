@@ -79,6 +79,6 @@ uint64_t certificate_earlier_expiry_s(uint64_t earliest_s, const X509 *certifica
 /* Read a file of the operator. If that fails, append the reason to `flaw` and return false. */
 bool company_file_read(const char *setting, const char *path, struct buf *out, struct buf *flaw);
 /* Add all certificates of a file to `all`. Returns NULL, or what is wrong with the file. */
-const char *company_file_parse(struct buf *content, STACK_OF(X509) * all);
+const char *company_file_parse(const struct buf *content, STACK_OF(X509) * all);
 
 #endif

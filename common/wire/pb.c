@@ -5,6 +5,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/err.h"
+#include "common/base/json.h"
 
 /* Read a varint of at most `size_max` bytes. Returns the position after it, or NULL. */
 static const uint8_t *varint_read(const uint8_t *at, const uint8_t *end, unsigned size_max,
@@ -106,41 +107,6 @@ int pb_next(struct span *rest, struct pb_field *ret_field)
     return 1;
 }
 
-/* Returns the length of the UTF-8 sequence at the front of `bytes` (not empty), or 0 if it is
- * invalid. */
-static size_t text_step(struct span bytes)
-{
-    uint8_t first = bytes.data[0];
-    size_t size = 0;
-    /* The range of the second byte excludes overlong forms, surrogates and values above 10FFFF. */
-    uint8_t low = 0x80;
-    uint8_t high = 0xbf;
-
-    if (first < 0x80) {
-        return first != 0 ? 1 : 0;
-    }
-    if (first >= 0xc2 && first <= 0xdf) {
-        size = 2;
-    } else if (first >= 0xe0 && first <= 0xef) {
-        size = 3;
-        low = first == 0xe0 ? 0xa0 : low;
-        high = first == 0xed ? 0x9f : high;
-    } else if (first >= 0xf0 && first <= 0xf4) {
-        size = 4;
-        low = first == 0xf0 ? 0x90 : low;
-        high = first == 0xf4 ? 0x8f : high;
-    }
-    if (size == 0 || size > bytes.size || bytes.data[1] < low || bytes.data[1] > high) {
-        return 0;
-    }
-    for (size_t i = 2; i < size; i++) {
-        if ((bytes.data[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-    }
-    return size;
-}
-
 /* Are these eight bytes ASCII without a NUL? */
 static bool text_is_plain(const uint8_t *at)
 {
@@ -155,7 +121,7 @@ bool pb_is_text(struct span bytes)
     while (bytes.size != 0) {
         size_t step = 8;
         if (bytes.size < 8 || !text_is_plain(bytes.data)) {
-            step = text_step(bytes);
+            step = bytes.data[0] < 0x80 ? bytes.data[0] != 0 : utf8_size(bytes);
         }
         if (step == 0) {
             return false;

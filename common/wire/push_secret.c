@@ -3,9 +3,8 @@
 
 #include <strings.h>
 
+#include "common/base/base64.h"
 #include "common/base/err.h"
-#include "common/base/json.h"
-#include "common/base/json_reader.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
@@ -18,7 +17,7 @@ void push_secret_make(struct buf *out)
     uint8_t key[KEY_NEW];
     entropy_fill(key, sizeof(key));
     buf_append_text(out, PREFIX);
-    json_base64(out, span_make(key, sizeof(key)));
+    base64_encode(out, span_make(key, sizeof(key)));
     explicit_bzero(key, sizeof(key));
 }
 
@@ -27,13 +26,11 @@ int push_secret_read(struct span text, struct buf *key)
     if (text.size > PUSH_SECRET_TEXT_MAX || !span_begins_with(text, span_of(PREFIX))) {
         return ERR_BAD_FORMAT;
     }
-    LOCAL_SECRET(quoted); /* the decoder reads a JSON string */
-    json_quoted(&quoted, span_make(text.data + PREFIX_SIZE, text.size - PREFIX_SIZE));
-    struct parser parser = {.at = quoted.data, .end = quoted.data + quoted.size};
-    struct text bytes = parser_base64(&parser);
-    bool is_valid = parser.problem == NULL && bytes.size >= KEY_MIN && bytes.size <= KEY_MAX;
+    LOCAL_SECRET(bytes);
+    bool is_valid = base64_decode_as(BASE64_STANDARD, span_after(text, PREFIX_SIZE), &bytes) &&
+                    bytes.size >= KEY_MIN && bytes.size <= KEY_MAX;
     if (is_valid) {
-        buf_append(key, span_make(bytes.data, bytes.size));
+        buf_append(key, buf_span(&bytes));
     }
     return is_valid ? 0 : ERR_BAD_FORMAT;
 }

@@ -66,12 +66,10 @@ static void trust_system(rd_kafka_conf_t *conf)
 
 rd_kafka_conf_t *login_conf(const char *secret, struct buf *why)
 {
-    LOCAL_SECRET(text);
     LOCAL_SECRET(login);
     LOCAL_BUF(problem);
-    text_decode(span_of(secret), &text);
     buf_append_text(&login, "sasl.mechanism=PLAIN\n"); /* the default runs a command */
-    if (!kafka_login_translate(buf_span(&text), store_load, &login, &problem)) {
+    if (!kafka_login_translate(text_skip_bom(span_of(secret)), store_load, &login, &problem)) {
         buf_printf(why, "the secret file, %s", buf_text(&problem));
         return NULL;
     }

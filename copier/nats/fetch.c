@@ -2,6 +2,7 @@
  * single messages read the rest: they work in all streams, and the stream's leader answers them.
  * Must never make the source remove a message. */
 #include "client/base/to_wire.h"
+#include "common/base/base64.h"
 #include "common/base/topic.h"
 #include "common/base/rand.h"
 #include "copier/nats/private.h"
@@ -42,16 +43,6 @@ static void record_append(const struct reader *self, uint64_t offset, struct spa
 
 /* --- single messages --- */
 
-static bool base64_read(struct span json, struct buf *out)
-{
-    buf_append(out, json.size != 0 ? json : span_of("\"\""));
-    struct parser parser = {out->data, out->data + out->size, NULL};
-    struct text text = parser_base64(&parser);
-    out->size = text.size;
-    memmove(out->data, text.size != 0 ? text.data : out->data, text.size);
-    return parser.problem == NULL;
-}
-
 static int got(struct reader *self, const natsMsg *reply, uint64_t below, struct page *page,
                struct buf *why)
 {
@@ -66,8 +57,9 @@ static int got(struct reader *self, const natsMsg *reply, uint64_t below, struct
     }
     bool is_good = jet_answer_read(&message, jet_json(&answer, "message"));
     uint64_t offset = jet_number(&message, "seq");
-    if (!is_good || offset < page->next || !base64_read(jet_json(&message, "hdrs"), &lines) ||
-        !base64_read(jet_json(&message, "data"), &payload)) {
+    if (!is_good || offset < page->next ||
+        !base64_decode_as(BASE64_STANDARD, jet_text(&message, "hdrs"), &lines) ||
+        !base64_decode_as(BASE64_STANDARD, jet_text(&message, "data"), &payload)) {
         return api_fail(self->connection, NATS_PROTOCOL_ERROR, why);
     }
     if (offset < below) {

@@ -232,8 +232,12 @@ static bool load(const char *path, struct buf *out, struct buf *problem)
                    cause);
         return false;
     }
-    text_decode(span_make(room, (size_t) size), out);
-    return true;
+    unsigned bad_line = text_decode(span_make(room, (size_t) size), out);
+    if (bad_line != 0) {
+        buf_printf(problem, "oidc.keys: %s, line %u: " TEXT_NOT_UTF8,
+                   STR_ESCAPE(SHOWN_SIZE, span_of(path)), bad_line);
+    }
+    return bad_line == 0;
 }
 
 bool discovery_fetch(const struct oidc_settings *settings, const atomic_bool *is_stopping,

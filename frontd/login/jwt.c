@@ -6,7 +6,7 @@
 #include <jansson.h>
 #include <openssl/err.h>
 
-#include "common/access/base64.h"
+#include "common/base/base64.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"

@@ -3,7 +3,7 @@
 
 #include <ctype.h>
 
-#include "common/access/base64.h"
+#include "common/base/base64.h"
 #include "common/base/str.h"
 
 bool jwt_part_is_valid(struct span part)

@@ -2,7 +2,7 @@
 #ifndef RAFTD_JOIN_HOSTS_H
 #define RAFTD_JOIN_HOSTS_H
 
-#include "common/wire/invitation.h"
+#include "common/daemon/invitation.h"
 
 /* The host name, shortened to fit. */
 void hosts_name(char ret_name[CLUSTER_NAME_SIZE]);

@@ -60,7 +60,7 @@ int secret_read(const char *path, struct secret *ret_secret)
             path, text.size);
         error = ERR_BAD_CONFIG;
     } else {
-        if (text_encoding_of(buf_span(&text)).mark_size != 0) {
+        if (text_has_bom(buf_span(&text))) {
             log_warn(
                 "cluster.secret_file begins with a byte order mark, which is part of the secret",
                 "file=\"%s\" remedy=\"give all nodes exactly the same bytes\"", path);

@@ -15,8 +15,8 @@ ok() { passed=$((passed + 1)) && echo "ok $*" >&3; }
 publish() { for size in 1 9 400 7000 100000; do printf '%0*d\n' $size $RANDOM; done | tee -a all | adminctl "$@" pub orders --timeout 2m; }
 has_all() { adminctl "$@" read orders --timeout 2m | cmp - all; }
 
-aarch64-linux-gnu-objdump -d "$arm/../libexec/logd" | grep -c crc32cx
-ok "logd has the processor's instructions for checksums"
+aarch64-linux-gnu-objdump -d "$arm/../lib/railgun/libisal.so.2" | grep -c crc32cx
+ok "ISA-L has the processor's instructions for checksums"
 
 small_nodes
 start 1

@@ -4,8 +4,8 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/mem.h"
+#include "common/daemon/invitation.h"
 #include "common/wire/catalog.pb-c.h"
-#include "common/wire/invitation.h"
 #include "common/wire/scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -46,8 +46,11 @@ static void fuzz_list(struct span text)
 
 static void fuzz_answer(struct span text)
 {
-    struct span code = xml_find(text, "Code");
-    INVARIANT(code.size <= text.size);
+    LOCAL_BUF(said);
+    INVARIANT(xml_find(text, "Code", &said).size <= text.size);
+    buf_reset(&said);
+    xml_append_error(&said, text, span_of("secret"));
+    INVARIANT(said.size < 500 && strstr(buf_text(&said), "secret") == NULL);
     for (enum role_kind kind = ROLE_STS; kind <= ROLE_AGENT; kind++) {
         struct role_keys keys = {0};
         if (role_keys_read(kind, text, &keys) == 0) {
@@ -82,7 +85,7 @@ static void fuzz_credentials(struct span text)
     struct aws_file file = {.kind = text.size % 2 == 0 ? AWS_CREDENTIALS : AWS_CONFIG};
     struct aws_value value;
     struct buf problem = {0};
-    text_decode(text, &file.text);
+    file.bad_line = text_decode(text, &file.text);
     if (credentials_read(&file, &credentials, &problem) == 0) {
         INVARIANT(credentials.access_key[0] != '\0' && credentials.secret_key[0] != '\0');
     }

@@ -86,7 +86,7 @@ def test_programs_work_without_a_declare_and_a_second_import_keeps_bindings(node
                    "definition": {"dead-letter-exchange": "amq.fanout"}}],
     )
     assert [*actions(node, content, "--dry-run").values()] == ["create"] * 5
-    assert [*actions(node, json.dumps(content).encode("utf-16")).values()] == ["created"] * 5
+    assert [*actions(node, json.dumps(content).encode("utf-8-sig")).values()] == ["created"] * 5
     link = Link(node, "app@corp.example", "app@corp.example", virtual_host="/shop")
     link.channel.queue_declare("jobs ü", durable=True, arguments={"x-queue-type": "quorum"})
     link.channel.queue_bind("jobs ü", "orders", "us.#")

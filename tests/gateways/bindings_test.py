@@ -27,11 +27,14 @@ def logs_in(node: Node, name: str, password: str) -> bool:
 
 def test_a_password_is_read_as_editors_and_shells_save_it(node: Node) -> None:
     node.adminctl("user", "add", "shop", "--role", "write")
-    ends = {"utf-8": "", "ascii": "\n\n", "utf-8-sig": "\r\n", "utf-16": "\r\n"}
+    ends = {"utf-8": "", "ascii": "\n\n", "utf-8-sig": "\r\n"}
     for encoding, end in ends.items():
         password = f"{encoding} #1" + " grün" * (encoding != "ascii")
         assert bind(node, "shop", "password:Jörg K", (password + end).encode(encoding)) == (0, "")
         assert logs_in(node, "Jörg K", password)
+    for encoding in "utf-16", "utf-16-le", "latin-1":
+        code, said = bind(node, "shop", "password:ann", "grün".encode(encoding))
+        assert code == 2 and "line 1: not UTF-8" in said
     assert "white space" in bind(node, "shop", "password:ann", b" spaces \n")[1]
     for wrong in b"", b" \n", b"ann\nsecret\n", BCRYPT.encode():
         assert bind(node, "shop", "password:ann", wrong)[0] == 2, wrong

@@ -58,7 +58,8 @@ def issue(
 
 
 def trust(*names: str) -> None:
-    (FILES / "next").write_text("".join((FILES / f"{n}.pem").read_text() for n in names), "utf-16")
+    pem = "".join((FILES / f"{n}.pem").read_text() for n in names)
+    (FILES / "next").write_text(pem, "utf-8-sig", newline="\r\n")
     (FILES / "next").replace(TRUSTED)
 
 

@@ -280,7 +280,7 @@ def test_keys_come_from_a_file_that_may_change(other: Node) -> None:
         file.write_text("cut")
         wait_for_log(node, "oidc.keys has no key set")
         assert login(node, old) == "ok"
-        file.write_text(json.dumps({"keys": [second.entry]}), "utf-16")
+        file.write_text(json.dumps({"keys": [second.entry]}), "utf-8-sig")
         wait_for(lambda: login(node, old) == "refused")
         assert login(node, second.sign(issuer.claims())) == "ok" and not issuer.asked
 

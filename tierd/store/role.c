@@ -23,7 +23,6 @@ enum {
     LIFE_S_MIN = 2,       /* new keys may only seem to have expired: the store decides */
     TRIES = 3,            /* STS sometimes refuses a valid token */
     ANSWER_SIZE_MAX = 64 << 10,
-    REASON_SIZE_MAX = 240,
     PROBLEM_SIZE = 512,
     HTTP_OK = 200,
     HTTP_TIMEOUT = 408,
@@ -52,7 +51,8 @@ bool role_is_named(void)
 
 static bool is_passing(const struct s3_answer *answer)
 {
-    struct span code = xml_find(buf_span(&answer->error), "Code");
+    LOCAL_BUF(found);
+    struct span code = xml_find(buf_span(&answer->error), "Code", &found);
     return answer->failure == S3_TRY_AGAIN || answer->status >= HTTP_SERVER ||
            answer->status == HTTP_TIMEOUT || answer->status == HTTP_TOO_MANY ||
            span_is(code, "Throttling") || span_is(code, "IDPCommunicationError");
@@ -61,8 +61,6 @@ static bool is_passing(const struct s3_answer *answer)
 static void explain(struct role_request *request, const struct s3_answer *answer,
                     struct buf *problem)
 {
-    struct span said = buf_span(&answer->error);
-    struct span token = buf_span(&request->token);
     buf_printf(problem, "%s%s%s: ", buf_text(&request->url),
                answer->proxy[0] != '\0' ? " through the proxy " : "", answer->proxy);
     if (answer->failure != S3_ANSWERED) {
@@ -73,13 +71,8 @@ static void explain(struct role_request *request, const struct s3_answer *answer
     buf_printf(problem, "HTTP status %u", answer->status);
     if (answer->status == HTTP_OK) {
         buf_append_text(problem, ", but the answer has no valid keys");
-    } else if (said.size != 0) {
-        /* The service may repeat the token. */
-        const uint8_t *end =
-            token.size != 0 ? memmem(said.data, said.size, token.data, token.size) : NULL;
-        said.size = end != NULL ? (size_t) (end - said.data) : said.size;
-        buf_append_text(problem, ", ");
-        xml_append_plain(problem, said, REASON_SIZE_MAX);
+    } else {
+        xml_append_error(problem, buf_span(&answer->error), buf_span(&request->token));
     }
 }
 

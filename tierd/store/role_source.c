@@ -6,11 +6,13 @@
 #include <curl/curl.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glib.h>
 #include <jansson.h>
 #include <time.h>
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/run/conf_text.h"
 #include "common/store/fs.h"
 #include "tierd/store/s3_address.h"
@@ -56,10 +58,15 @@ static int read_token(struct buf *token, role_variable_fn *variable, const char 
     LOCAL_BUF(path);
     buf_append(&path, variable(name));
     LOCAL_FD(fd, open(buf_text(&path), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-    int cause = fd < 0 ? errno : conf_text_load(fd, TOKEN_SIZE_MAX, token);
-    while (token->size != 0 && isspace(token->data[token->size - 1])) {
-        token->size--;
+    LOCAL_SECRET(file);
+    LOCAL_SECRET(text);
+    int cause = fd < 0 ? errno : conf_text_load(fd, TOKEN_SIZE_MAX, &file);
+    unsigned bad_line = cause == 0 ? text_decode(buf_span(&file), &text) : 0;
+    if (bad_line != 0) {
+        buf_printf(problem, "%s (%s), line %u: " TEXT_NOT_UTF8, buf_text(&path), name, bad_line);
+        return ERR_BAD_CONFIG;
     }
+    buf_append(token, text_trim(buf_span(&text)));
     if (cause != 0 || token->size == 0) {
         buf_printf(problem, "%s (%s): %s", buf_text(&path), name,
                    cause != 0 ? strerror(cause) : "the file is empty");
@@ -175,11 +182,8 @@ void role_request_release(struct role_request *self)
 /* Such as 2026-01-31T12:00:00Z, also with a fraction of a second, or with another zone. */
 static int read_date(const char *text, uint64_t *ret_s)
 {
-    struct tm parts = {0};
-    struct tm zone = {0};
-    const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &parts);
-    rest = rest != NULL ? strptime(rest + strspn(rest, ".0123456789"), "%z", &zone) : NULL;
-    time_t seconds = rest != NULL && *rest == '\0' ? timegm(&parts) - zone.tm_gmtoff : 0;
+    g_autoptr(GDateTime) date = g_date_time_new_from_iso8601(text, NULL);
+    int64_t seconds = date != NULL ? g_date_time_to_unix(date) : 0;
     if (seconds <= 0) {
         return ERR_BAD_FORMAT;
     }
@@ -208,13 +212,14 @@ int role_keys_read(enum role_kind kind, struct span answer, struct role_keys *ke
     for (size_t i = 0; is_valid && i < sizeof(fields) / sizeof(fields[0]); i++) {
         LOCAL_SECRET(text);
         if (kind == ROLE_STS) {
-            xml_append_plain(&text, xml_find(answer, fields[i].name), fields[i].capacity);
+            (void) xml_find(answer, fields[i].name, &text); /* checked below */
         } else {
             buf_append(&text,
                        span_or_empty(json_string_value(json_object_get(json, fields[i].name))));
         }
-        is_valid = text.size != 0 && fits_in_header(buf_span(&text)) &&
-                   str_copy(fields[i].out, fields[i].capacity, buf_span(&text)) == 0;
+        struct span value = text_trim(buf_span(&text));
+        is_valid = value.size != 0 && fits_in_header(value) &&
+                   str_copy(fields[i].out, fields[i].capacity, value) == 0;
     }
     json_decref(json);
     return is_valid ? read_date(date, &keys->expiry_s) : ERR_BAD_FORMAT;

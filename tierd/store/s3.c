@@ -23,8 +23,6 @@ enum {
     PAUSE_STEP_MS = 50,
     CORRECTIONS_MAX = 4, /* of region, clock and credentials, for one request */
     SKEW_S_MAX = 240,    /* stores refuse requests when clocks differ by more than 15 minutes */
-    CODE_SIZE_MAX = 64,
-    REASON_SIZE_MAX = 380, /* AWS names user, action, resource and policy */
     HTTP_OK_END = 300,
     HTTP_REDIRECT_END = 400,
     HTTP_NOT_FOUND = 404,
@@ -107,24 +105,11 @@ static void tell(struct s3 *self, const char *text)
                self->answer.proxy, self->address.bucket, text);
 }
 
-static struct span code_of(const struct s3 *self)
+/* Is the answer an error of S3 with this code? */
+static bool has_code(const struct s3 *self, const char *code)
 {
-    return xml_find(buf_span(&self->answer.error), "Code");
-}
-
-/* Append what the store itself says: its code and message, or else the text of its page. */
-static void add_reason(const struct s3 *self, struct buf *out)
-{
-    struct span document = buf_span(&self->answer.error);
-    struct span code = code_of(self);
-    LOCAL_BUF(reason);
-    xml_append_plain(&reason, code.size != 0 ? xml_find(document, "Message") : document,
-                     code.size != 0 ? REASON_SIZE_MAX : REASON_SIZE_MAX / 2);
-    buf_printf(out, "HTTP status %u%s", self->answer.status, code.size != 0 ? ", " : "");
-    xml_append_plain(out, code, CODE_SIZE_MAX);
-    if (reason.size != 0) {
-        buf_printf(out, " (%s)", buf_text(&reason));
-    }
+    LOCAL_BUF(found);
+    return span_is(xml_find(buf_span(&self->answer.error), "Code", &found), code);
 }
 
 /* The store's own words come first, because the end of a long text is cut off on its way. */
@@ -132,12 +117,14 @@ static void tell_answer(struct s3 *self)
 {
     LOCAL_BUF(text);
     const struct s3_answer *answer = &self->answer;
-    struct span code = code_of(self);
+    LOCAL_BUF(found);
+    struct span code = xml_find(buf_span(&answer->error), "Code", &found);
     size_t i = 0;
     while (i < sizeof(known) / sizeof(known[0]) && !span_is(code, known[i].code)) {
         i++;
     }
-    add_reason(self, &text);
+    buf_printf(&text, "HTTP status %u", answer->status);
+    xml_append_error(&text, buf_span(&answer->error), span_of(""));
     if (i < sizeof(known) / sizeof(known[0])) {
         buf_printf(&text, ": %s", known[i].text);
     } else if (answer->status < HTTP_REDIRECT_END && answer->location[0] != '\0') {
@@ -213,8 +200,10 @@ static bool correct_region(struct s3 *self)
 {
     char region[sizeof(self->region)];
     const struct s3_answer *answer = &self->answer;
-    struct span named = answer->region[0] != '\0' ? span_of(answer->region)
-                                                  : xml_find(buf_span(&answer->error), "Region");
+    LOCAL_BUF(found);
+    struct span named = answer->region[0] != '\0'
+                            ? span_of(answer->region)
+                            : xml_find(buf_span(&answer->error), "Region", &found);
     if (named.size == 0 || span_is(named, self->region) ||
         str_copy(region, sizeof(region), named) != 0 ||
         strspn(region, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_") !=
@@ -270,7 +259,7 @@ static bool is_passing(const struct s3 *self)
 {
     unsigned status = self->answer.status;
     return status == HTTP_TIMEOUT || status == HTTP_CONFLICT || status == HTTP_TOO_MANY ||
-           span_is(code_of(self), "RequestTimeout") ||
+           has_code(self, "RequestTimeout") ||
            (status >= HTTP_SERVER && status != HTTP_NOT_IMPLEMENTED && status != HTTP_FULL);
 }
 
@@ -287,7 +276,7 @@ static enum next judge(struct s3 *self)
     if (status < HTTP_OK_END || status == HTTP_RANGE) {
         return FINISHED;
     }
-    bool has_role_expired = self->has_role && span_is(code_of(self), "ExpiredToken");
+    bool has_role_expired = self->has_role && has_code(self, "ExpiredToken");
     if (has_role_expired) {
         role_doubt(&self->credentials, true);
     }
@@ -362,7 +351,7 @@ static int ask(struct s3 *self, const struct request *request)
     if (self->answer.failure == S3_LONG) {
         return ERR_TOO_LARGE;
     }
-    return self->answer.failure == S3_ANSWERED && span_is(code_of(self), "NoSuchKey")
+    return self->answer.failure == S3_ANSWERED && has_code(self, "NoSuchKey")
                ? ERR_NOT_FOUND
                : ERR_TIER_UNAVAILABLE;
 }
@@ -409,7 +398,8 @@ static int s3_get(struct store_base *base, const char *name, uint64_t position, 
         return ERR_TIER_UNAVAILABLE;
     }
     if (error == 0 && self->answer.status == HTTP_RANGE && self->answer.object_size == 0) {
-        struct span all = xml_find(buf_span(&self->answer.error), "ActualObjectSize");
+        LOCAL_BUF(found);
+        struct span all = xml_find(buf_span(&self->answer.error), "ActualObjectSize", &found);
         (void) str_to_u64(all, &self->answer.object_size); /* else it stays 0 */
     }
     *ret_object_size = self->answer.object_size;

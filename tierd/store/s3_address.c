@@ -2,10 +2,10 @@
 #include "tierd/store/s3_address.h"
 
 #include <ctype.h>
+#include <glib.h>
 #include <stdio.h>
 
 #include "common/base/err.h"
-#include "common/base/hex.h"
 #include "common/base/str.h"
 #include "tierd/store/store.h"
 
@@ -15,34 +15,22 @@ static const char USAGE[] = "write s3://BUCKET/PREFIX?endpoint=URL&region=NAME o
 
 void s3_url_encode(struct buf *out, struct span text, bool keep_slashes)
 {
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.data[i];
-        if ((byte < 0x80 && isalnum(byte)) || (byte != 0 && strchr("-._~", byte) != NULL) ||
-            (byte == '/' && keep_slashes)) {
-            buf_append_byte(out, byte);
-        } else {
-            buf_printf(out, "%%%02X", byte);
-        }
+    if (text.size != 0) {
+        g_autofree char *escaped =
+            g_uri_escape_bytes(text.data, text.size, keep_slashes ? "/" : NULL);
+        buf_append_text(out, escaped);
+        explicit_bzero(escaped, strlen(escaped)); /* it may be a token */
     }
 }
 
 int s3_url_decode(struct buf *out, struct span text)
 {
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.data[i];
-        if (byte == '%') {
-            int high = i + 2 < text.size ? hex_value(text.data[i + 1]) : -1;
-            int low = i + 2 < text.size ? hex_value(text.data[i + 2]) : -1;
-            if (high < 0 || low < 0) {
-                return ERR_BAD_FORMAT;
-            }
-            byte = (uint8_t) (high << 4 | low);
-            i += 2;
-        } else if (byte == '+') {
-            byte = ' ';
-        }
-        buf_append_byte(out, byte);
+    g_autofree char *copy = g_strndup(text.size != 0 ? (const char *) text.data : "", text.size);
+    g_autoptr(GBytes) plain = g_uri_unescape_bytes(g_strdelimit(copy, "+", ' '), -1, NULL, NULL);
+    if (plain == NULL) {
+        return ERR_BAD_FORMAT;
     }
+    buf_append(out, span_make(g_bytes_get_data(plain, NULL), g_bytes_get_size(plain)));
     return 0;
 }
 

@@ -6,11 +6,16 @@
 #include "tierd/store/s3_address.h"
 #include "tierd/store/xml.h"
 
-struct object {
-    struct buf key;
+/* The state while one page of a list is read. */
+struct listing {
+    const char *root;
+    const struct store_query *query;
+    struct s3_page *page;
+    struct buf key; /* of the current object */
     uint64_t size;
-    bool has_key;
-    bool was_new; /* this one, or one before it on the page */
+    bool is_list;     /* the document is a ListBucketResult */
+    bool has_new_key; /* the page gets beyond the last one */
+    int error;
 };
 
 void s3_page_release(struct s3_page *self)
@@ -19,66 +24,67 @@ void s3_page_release(struct s3_page *self)
     buf_release(&self->token);
 }
 
-static int finish(struct object *object, const char *root, const struct store_query *query,
-                  struct s3_page *page)
+/* Visit the current object if the query wants it. Keys out of order give ERR_BAD_FORMAT. */
+static int take_object(struct listing *self)
 {
-    const char *key = buf_text(&object->key);
-    size_t root_size = strlen(root);
-    int order = page->last.size != 0 ? strcmp(key, buf_text(&page->last)) : 1;
-    if (!object->has_key || order == 0) {
+    const struct store_query *query = self->query;
+    struct s3_page *page = self->page;
+    const char *key = buf_text(&self->key);
+    size_t root_size = strlen(self->root);
+    int order = strcmp(key, buf_text(&page->last));
+    if (key[0] == '\0' || order == 0) {
         return 0; /* some stores repeat the key after which the list begins */
     }
     if (order < 0) {
         return ERR_BAD_FORMAT;
     }
-    object->was_new = true;
+    self->has_new_key = true;
     buf_set(&page->last, span_of(key));
-    if (strncmp(key, root, root_size) == 0 && store_name_is_valid(key + root_size) &&
+    if (strncmp(key, self->root, root_size) == 0 && store_name_is_valid(key + root_size) &&
         strncmp(key + root_size, query->prefix, strlen(query->prefix)) == 0 &&
         strcmp(key + root_size, query->after) > 0) {
         page->is_full = page->visited == query->limit;
         if (!page->is_full) {
-            query->visit(query->ud, key + root_size, object->size);
+            query->visit(query->ud, key + root_size, self->size);
             page->visited++;
         }
     }
-    object->has_key = false;
-    object->size = 0;
     return 0;
+}
+
+static void take_element(void *ud, const char *name, struct span text)
+{
+    struct listing *self = ud;
+    if (self->error != 0) {
+        return;
+    }
+    if (strcmp(name, "ListBucketResult") == 0) {
+        self->is_list = true;
+    } else if (strcmp(name, "IsTruncated") == 0) {
+        self->page->is_cut = span_is(text, "true");
+    } else if (strcmp(name, "NextContinuationToken") == 0) {
+        buf_append(&self->page->token, text);
+    } else if (strcmp(name, "Key") == 0) {
+        buf_reset(&self->key);
+        self->error = s3_url_decode(&self->key, text);
+    } else if (strcmp(name, "Size") == 0) {
+        self->error = str_to_u64(text, &self->size);
+    } else if (strcmp(name, "Contents") == 0) {
+        self->error = take_object(self);
+        self->size = 0;
+    }
 }
 
 int s3_list_read(struct span document, const char *root, const struct store_query *query,
                  struct s3_page *page)
 {
-    struct xml_element element;
-    struct object object = {0};
-    bool is_list = false;
-    int error = 0;
-    int found = 0;
+    struct listing self = {.root = root, .query = query, .page = page};
     page->visited = 0;
     page->is_cut = false;
     page->is_full = false;
     buf_reset(&page->token);
-    while (error == 0 && (found = xml_next(&document, &element)) == 1) {
-        if (span_is(element.name, "ListBucketResult")) {
-            is_list = true;
-        } else if (span_is(element.name, "IsTruncated")) {
-            page->is_cut = span_is(element.text, "true");
-        } else if (span_is(element.name, "NextContinuationToken")) {
-            buf_append(&page->token, element.text);
-        } else if (span_is(element.name, "Contents")) {
-            error = finish(&object, root, query, page);
-        } else if (span_is(element.name, "Key")) {
-            buf_reset(&object.key);
-            error = s3_url_decode(&object.key, element.text);
-            object.has_key = true;
-        } else if (span_is(element.name, "Size")) {
-            error = str_to_u64(element.text, &object.size);
-        }
-    }
-    error = error != 0 ? error : found;
-    error = error != 0 ? error : finish(&object, root, query, page);
-    buf_release(&object.key);
-    bool is_stuck = page->is_cut && !object.was_new && page->token.size == 0;
-    return is_list && !is_stuck ? error : ERR_BAD_FORMAT;
+    bool is_xml = xml_read(document, take_element, &self);
+    buf_release(&self.key);
+    bool is_stuck = page->is_cut && !self.has_new_key && page->token.size == 0;
+    return is_xml && self.is_list && !is_stuck ? self.error : ERR_BAD_FORMAT;
 }

@@ -1,89 +1,85 @@
 /* xml: see the header. */
 #include "tierd/store/xml.h"
 
-#include "common/base/err.h"
+#include <glib.h>
 
-static size_t name_size(struct span tag)
+#include "common/base/str.h"
+#include "common/base/text.h"
+
+enum { CODE_SIZE_MAX = 64, PAGE_SIZE_MAX = 190 };
+enum { MESSAGE_SIZE_MAX = 380 }; /* AWS names user, action, resource and policy */
+
+struct reading {
+    xml_visit_fn *visit;
+    void *ud;
+    struct buf text; /* since the last tag */
+};
+
+static void on_start(GMarkupParseContext *context, const char *name, const char **attributes,
+                     const char **values, void *ud, GError **error)
 {
-    size_t size = 0;
-    while (size < tag.size && strchr(" \t\r\n/", tag.data[size]) == NULL) {
-        size++; /* strchr also finds a NUL */
-    }
-    return size;
+    (void) context, (void) name, (void) attributes, (void) values, (void) error;
+    buf_erase(&((struct reading *) ud)->text);
 }
 
-int xml_next(struct span *rest, struct xml_element *ret_element)
+static void on_text(GMarkupParseContext *context, const char *text, gsize size, void *ud,
+                    GError **error)
 {
-    for (;;) {
-        size_t begin = span_find(*rest, '<');
-        if (begin == rest->size) {
-            *rest = span_after(*rest, begin);
-            return 0;
-        }
-        struct span tag = span_after(*rest, begin + 1);
-        size_t end = span_find(tag, '>');
-        if (end == tag.size || end == 0) {
-            return ERR_BAD_FORMAT;
-        }
-        *rest = span_after(tag, end + 1);
-        tag.size = end;
-        if (strchr("/?!", tag.data[0]) != NULL) {
-            continue; /* the end of an element, or no element */
-        }
-        ret_element->name = span_make(tag.data, name_size(tag));
-        ret_element->text = span_make(rest->data, 0);
-        if (ret_element->name.size == 0) {
-            return ERR_BAD_FORMAT;
-        }
-        size_t text_end = span_find(*rest, '<');
-        if (tag.data[tag.size - 1] != '/' && text_end + 1 < rest->size &&
-            rest->data[text_end + 1] == '/') {
-            ret_element->text.size = text_end;
-        }
-        return 1;
+    (void) context, (void) error;
+    buf_append(&((struct reading *) ud)->text, span_make(text, size));
+}
+
+static void on_end(GMarkupParseContext *context, const char *name, void *ud, GError **error)
+{
+    struct reading *self = ud;
+    (void) context, (void) error;
+    self->visit(self->ud, name, buf_span(&self->text));
+    buf_erase(&self->text);
+}
+
+bool xml_read(struct span document, xml_visit_fn *visit, void *ud)
+{
+    static const GMarkupParser handlers = {on_start, on_end, on_text, NULL, NULL};
+    struct reading self = {.visit = visit, .ud = ud};
+    g_autoptr(GMarkupParseContext) context =
+        g_markup_parse_context_new(&handlers, G_MARKUP_TREAT_CDATA_AS_TEXT, &self, NULL);
+    document = text_skip_bom(document);
+    bool is_valid = document.size != 0 &&
+                    g_markup_parse_context_parse(context, (const char *) document.data,
+                                                 (gssize) document.size, NULL) &&
+                    g_markup_parse_context_end_parse(context, NULL);
+    buf_erase(&self.text);
+    return is_valid;
+}
+
+struct search {
+    const char *name;
+    struct buf *out;
+};
+
+static void keep_first(void *ud, const char *name, struct span text)
+{
+    const struct search *search = ud;
+    if (search->out->size == 0 && strcmp(name, search->name) == 0) {
+        buf_append(search->out, text);
     }
 }
 
-struct span xml_find(struct span document, const char *name)
+struct span xml_find(struct span document, const char *name, struct buf *out)
 {
-    struct xml_element element;
-    while (xml_next(&document, &element) == 1) {
-        if (span_is(element.name, name)) {
-            return element.text;
-        }
-    }
-    return (struct span){0};
+    buf_reset(out);
+    (void) xml_read(document, keep_first, &(struct search){name, out}); /* it may be cut off */
+    return buf_span(out);
 }
 
-/* Take the next character of a text. A tag counts as a space. */
-static uint8_t take_plain(struct span text, size_t *at)
-{
-    static const char *const entities[] = {"&&amp;",  "<&lt;",  ">&gt;",   "\"&quot;",
-                                           "'&apos;", "'&#39;", "\"&#34;", " &#xA;"};
-    const uint8_t *start = text.data + *at;
-    size_t left = text.size - *at;
-    if (*start == '<') {
-        const uint8_t *end = memchr(start, '>', left);
-        *at += end != NULL ? (size_t) (end - start) + 1 : left;
-        return ' ';
-    }
-    for (size_t i = 0; *start == '&' && i < sizeof(entities) / sizeof(entities[0]); i++) {
-        size_t size = strlen(entities[i] + 1);
-        if (left >= size && memcmp(start, entities[i] + 1, size) == 0) {
-            *at += size;
-            return (uint8_t) entities[i][0];
-        }
-    }
-    ++*at;
-    return *start;
-}
-
-void xml_append_plain(struct buf *out, struct span text, size_t size_max)
+/* Append text as one line of ASCII, with ' for ". After `size_max` bytes it ends with "...". */
+static void append_line(struct buf *out, struct span text, struct span secret, size_t size_max)
 {
     size_t first = out->size;
     bool needs_space = false;
-    for (size_t at = 0; at < text.size;) {
-        uint8_t byte = take_plain(text, &at);
+    for (; text.size != 0 && (secret.size == 0 || !span_begins_with(text, secret));
+         text = span_after(text, 1)) {
+        uint8_t byte = text.data[0];
         if (byte <= ' ') {
             needs_space = out->size != first;
             continue;
@@ -95,5 +91,27 @@ void xml_append_plain(struct buf *out, struct span text, size_t size_max)
         buf_append_text(out, needs_space ? " " : "");
         buf_append_byte(out, byte == '"' ? '\'' : byte > '~' ? '?' : byte);
         needs_space = false;
+    }
+}
+
+void xml_append_error(struct buf *out, struct span page, struct span secret)
+{
+    LOCAL_BUF(code);
+    LOCAL_SECRET(text);
+    if (xml_find(page, "Code", &code).size != 0) {
+        buf_append_text(out, ", ");
+        append_line(out, buf_span(&code), secret, CODE_SIZE_MAX);
+        (void) xml_find(page, "Message", &text); /* there may be none */
+    }
+    while (code.size == 0 && page.size != 0) { /* a proxy's HTML is no XML */
+        buf_append(&text, str_take(&page, '<'));
+        buf_append_byte(&text, ' ');
+        (void) str_take(&page, '>'); /* the tag */
+    }
+    if (text_trim(buf_span(&text)).size != 0) {
+        buf_append_text(out, " (");
+        append_line(out, buf_span(&text), secret,
+                    code.size != 0 ? MESSAGE_SIZE_MAX : PAGE_SIZE_MAX);
+        buf_append_text(out, ")");
     }
 }

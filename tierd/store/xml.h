@@ -1,23 +1,22 @@
-/* xml: reads the answers of object stores, which are simple XML documents. */
+/* xml: reads the answers of object stores and of AWS's token service, with GLib's GMarkup. */
 #ifndef TIERD_STORE_XML_H
 #define TIERD_STORE_XML_H
 
 #include "common/base/buf.h"
 
-struct xml_element {
-    struct span name;
-    struct span text; /* as it is in the document; empty if there are elements inside */
-};
+/* Gets an element when it ends, so inner elements come first. `text` is what it has after its last
+ * inner element, with entities decoded. */
+typedef void xml_visit_fn(void *ud, const char *name, struct span text);
+/* Visit all elements. Returns false if the document is malformed or cut off; the elements before
+ * the fault were visited. */
+bool xml_read(struct span document, xml_visit_fn *visit, void *ud);
 
-/* Find the next element and advance *rest. Elements inside another one follow it. Skips comments
- * and the like. Returns 1 for an element; 0 at the end; or ERR_BAD_FORMAT. */
-int xml_next(struct span *rest, struct xml_element *ret_element);
+/* Set `out` to the first text of an element with this name, or empty it. Returns the text. */
+struct span xml_find(struct span document, const char *name, struct buf *out);
 
-/* The text of the first element with this name; empty if there is none. */
-struct span xml_find(struct span document, const char *name);
-
-/* Append a text or a whole page for people, in one line of ASCII: without tags, with the characters
- * for entities such as &amp;, and with ' for ". After `size_max` bytes it ends with "...". */
-void xml_append_plain(struct buf *out, struct span text, size_t size_max);
+/* Append what an error page says, in one short line of ASCII: ", CODE (MESSAGE)" for an error in
+ * AWS's format, or else " (THE PAGE WITHOUT TAGS)". If the page repeats `secret`, which may be
+ * empty, the text ends before it. */
+void xml_append_error(struct buf *out, struct span page, struct span secret);
 
 #endif

@@ -179,8 +179,9 @@ const char *commit_read(struct span body, struct buf *txn, struct buf *why,
     LOCAL_BUF(copy);
     LOCAL_BUF(receipts);
     struct text field;
-    text_decode(body, &copy);
-    (void) buf_text(&copy); /* now it has memory, even if it is empty */
+    if (text_decode(body, &copy) != 0) {
+        return "it is " TEXT_NOT_UTF8;
+    }
     struct commit self = {
         .parser = {copy.data, copy.data + copy.size, NULL}, .txn = txn, .why = why};
     struct parser *parser = &self.parser;

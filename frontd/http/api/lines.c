@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/minmax.h"
+#include "common/base/text.h"
 #include "common/wire/pb.h"
 
 void api_lines_add(struct api_lines *self, struct span piece)
@@ -17,25 +18,7 @@ void api_lines_add(struct api_lines *self, struct span piece)
         self->scanned -= self->start;
         self->start = 0;
     }
-    if (self->encoding.unit == 1) {
-        buf_append(&self->text, piece);
-        return;
-    }
-    buf_append(&self->raw, piece);
-    if (self->raw.size == 0 ||
-        (self->encoding.unit == 0 && self->raw.size < TEXT_MARK_SIZE_MAX && !self->is_ended)) {
-        return;
-    }
-    if (self->encoding.unit == 0) {
-        self->encoding = text_encoding_of(span_make(
-            self->raw.data,
-            self->raw.size < TEXT_MARK_SIZE_MAX ? self->raw.size : (size_t) TEXT_MARK_SIZE_MAX));
-        buf_consume(&self->raw, self->encoding.mark_size);
-    }
-    struct span rest = buf_span(&self->raw);
-    self->is_broken =
-        !text_convert(&self->encoding, &rest, &self->text) || (self->is_ended && rest.size != 0);
-    buf_consume(&self->raw, self->raw.size - rest.size);
+    buf_append(&self->text, piece);
 }
 
 int api_lines_next(struct api_lines *self, size_t size_max, struct text *ret_line)
@@ -48,19 +31,20 @@ int api_lines_next(struct api_lines *self, size_t size_max, struct text *ret_lin
         if (size > size_max) {
             return ERR_TOO_LARGE;
         }
-        if (end == NULL && (!self->is_ended || self->is_broken)) {
+        if (end == NULL && !self->is_ended) {
             self->scanned = self->text.size;
             break;
         }
         self->start += size + (end != NULL);
         self->scanned = self->start;
         self->number++;
-        if (size != 0 && (*begin == '{' || text_trim(span_make(begin, size)).size != 0)) {
+        if (size != 0 &&
+            (*begin == '{' || text_trim(text_skip_bom(span_make(begin, size))).size != 0)) {
             *ret_line = (struct text){begin, size};
             return 1;
         }
     }
-    return self->is_broken ? ERR_BAD_FORMAT : 0;
+    return 0;
 }
 
 void api_lines_refuse(struct api_lines *self, int error, const char *why)
@@ -84,12 +68,10 @@ bool api_lines_record(struct api_lines *self, size_t size_max, const char *setti
 {
     struct text line;
     int result = api_lines_next(self, size_max, &line);
-    self->number += result < 0;
     if (result == ERR_TOO_LARGE) {
+        self->number++;
         api_lines_refuse(self, result, "it is too long for ");
         buf_append_text(&self->problem, setting);
-    } else if (result < 0) {
-        api_lines_refuse(self, ERR_BAD_REQUEST, "the body begins as UTF-16 or UTF-32, but is not");
     }
     if (result <= 0) {
         return false;
@@ -113,6 +95,5 @@ void api_lines_release(struct api_lines *self)
 {
     buf_release(&self->problem);
     buf_release(&self->ignored);
-    buf_release(&self->raw);
     buf_release(&self->text);
 }

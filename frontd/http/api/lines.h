@@ -1,5 +1,5 @@
-/* lines: splits a body that comes in pieces into lines of UTF-8. The body may begin with a byte
- * order mark, and may be UTF-16 or UTF-32. A zeroed struct is ready for use. */
+/* lines: splits a request body that comes in pieces into lines, and reads them as JSON records. The
+ * body may begin with a UTF-8 byte order mark. A zeroed struct is ready for use. */
 #ifndef FRONTD_HTTP_API_LINES_H
 #define FRONTD_HTTP_API_LINES_H
 
@@ -7,15 +7,11 @@
 #include <stdint.h>
 
 #include "common/base/json_reader.h"
-#include "common/base/text.h"
 #include "common/show/record_json.h"
 
 struct api_lines {
     uint64_t number; /* of the last line that was returned or skipped, from 1 */
     bool is_ended;   /* the body is complete */
-    bool is_broken;  /* `raw` begins with bytes that are no character */
-    struct text_encoding encoding;
-    struct buf raw; /* not converted yet */
     struct buf text;
     size_t start;   /* of the next line in `text` */
     size_t scanned; /* no line ends between `start` and here */
@@ -28,8 +24,7 @@ struct api_lines {
 /* Add the next piece of the body; an empty one is its end. Earlier lines become invalid. */
 void api_lines_add(struct api_lines *self, struct span piece);
 /* Get the next line that is not blank, without \n. The caller may overwrite it. Returns 1; 0 if
- * there is none (yet); ERR_TOO_LARGE if it is longer than `size_max`; or ERR_BAD_FORMAT if it is
- * not in the encoding with which the body began. */
+ * there is none (yet); or ERR_TOO_LARGE if it is longer than `size_max`. */
 int api_lines_next(struct api_lines *self, size_t size_max, struct text *ret_line);
 /* Read the next line as a record, like record_json_parse. `setting` is what limits it to
  * `size_max`. Returns false if there is none (yet), or after api_lines_refuse. */

@@ -55,8 +55,9 @@ const char *receipts_read(struct span body, struct buf *out)
 {
     LOCAL_BUF(copy);
     struct text name;
-    text_decode(body, &copy);
-    (void) buf_text(&copy); /* now it has memory, even if it is empty */
+    if (text_decode(body, &copy) != 0) {
+        return "it is " TEXT_NOT_UTF8;
+    }
     struct parser parser = {copy.data, copy.data + copy.size, NULL};
     if (parser_take(&parser, '{')) {
         for (bool first = true; parser_next_field(&parser, first, &name); first = false) {

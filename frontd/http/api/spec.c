@@ -115,10 +115,12 @@ int api_spec_read(struct span body, ProtobufCMessage *spec, struct buf *problem)
 {
     struct reading self = {.spec = spec, .problem = problem};
     LOCAL_BUF(json);
-    if (body.size != 0) {
-        text_decode(body, &json);
+    unsigned bad_line = text_decode(body, &json);
+    if (bad_line != 0) {
+        buf_printf(problem, "the body, line %u: " TEXT_NOT_UTF8, bad_line);
+        return ERR_BAD_CONFIG;
     }
-    if (json.size != 0 && text_trim(buf_span(&json)).size != 0) {
+    if (text_trim(buf_span(&json)).size != 0) {
         self.parser = (struct parser){json.data, json.data + json.size, NULL};
         (void) parser_expect(&self.parser, '{');
         take_object(&self, 1);

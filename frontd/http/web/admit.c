@@ -7,6 +7,7 @@
 #include <openssl/crypto.h>
 #include <strings.h>
 
+#include "common/base/base64.h"
 #include "common/base/err.h"
 #include "common/base/json_reader.h"
 #include "common/base/str.h"
@@ -190,18 +191,8 @@ static void redeem(struct web_client *self, const char *ticket)
 bool web_read_login(const char *header, struct buf *out)
 {
     static const char scheme[] = "Basic ";
-    LOCAL_SECRET(quoted);
-    if (strncasecmp(header, scheme, strlen(scheme)) != 0) {
-        return false;
-    }
-    buf_printf(&quoted, "\"%s\"", header + strlen(scheme));
-    struct parser parser = {quoted.data, quoted.data + quoted.size, NULL};
-    struct text login = parser_base64(&parser);
-    if (parser.problem != NULL || parser.at != parser.end) {
-        return false;
-    }
-    buf_append(out, span_make(login.data, login.size));
-    return true;
+    return strncasecmp(header, scheme, strlen(scheme)) == 0 &&
+           base64_decode_as(BASE64_STANDARD, span_of(header + strlen(scheme)), out);
 }
 
 bool web_read_password(const char *header, struct buf *out)

@@ -3,6 +3,7 @@
 #include "frontd/http/web/private.h"
 
 #include <ctype.h>
+#include <glib.h>
 #include <strings.h>
 
 #include "common/base/err.h"
@@ -27,10 +28,7 @@ static void convert_latin1(struct buf *head, size_t at)
     buf_append(&old, span_make(head->data + at, head->size - at));
     head->size = at;
     for (size_t i = 0; i < old.size; i++) {
-        if (old.data[i] >= 0x80) {
-            buf_append_byte(head, 0xc0 | old.data[i] >> 6);
-        }
-        buf_append_byte(head, old.data[i] >= 0x80 ? old.data[i] & 0xbf : old.data[i]);
+        buf_advance(head, utf8_put(buf_reserve(head, 2), old.data[i]));
     }
 }
 
@@ -266,22 +264,13 @@ const char *web_unused_header(const struct web_client *self)
 
 bool web_decode(struct buf *out, struct span text, bool is_query)
 {
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = is_query && text.data[i] == '+' ? ' ' : text.data[i];
-        if (byte == '%') {
-            if (text.size - i < 3 || !isxdigit(text.data[i + 1]) || !isxdigit(text.data[i + 2])) {
-                return false;
-            }
-            const char digits[] = {(char) text.data[i + 1], (char) text.data[i + 2], 0};
-            byte = (uint8_t) strtoul(digits, NULL, 16);
-            i += 2;
-        }
-        if (byte == 0) {
-            return false;
-        }
-        buf_append_byte(out, byte);
+    g_autofree char *copy = g_strndup(text.size != 0 ? (const char *) text.data : "", text.size);
+    g_autofree char *plain =
+        g_uri_unescape_string(is_query ? g_strdelimit(copy, "+", ' ') : copy, NULL);
+    if (plain == NULL) { /* also for %00 */
+        return false;
     }
-    buf_append_byte(out, 0);
+    buf_append(out, span_make(plain, strlen(plain) + 1));
     return true;
 }
 

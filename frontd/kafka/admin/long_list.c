@@ -3,10 +3,9 @@
  * trust a stored text: users can give one to a new stream. */
 #include "frontd/kafka/admin/long_list.h"
 
-#include <openssl/evp.h>
 #include <zstd.h>
 
-#include "common/base/json.h"
+#include "common/base/base64.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 
@@ -38,17 +37,16 @@ void long_list_pack(struct buf *list)
         ZSTD_compress(buf_reserve(&packed, most), most, steps.data, steps.size, ZSTD_LEVEL);
     if (!ZSTD_isError(size)) {
         buf_set(list, span_of("~"));
-        json_base64(list, span_make(packed.data, size));
+        base64_encode(list, span_make(packed.data, size));
     }
 }
 
 static bool steps_read(struct span text, struct buf *steps)
 {
     LOCAL_BUF(packed);
-    int size = EVP_DecodeBlock(buf_reserve(&packed, text.size + 1), text.data, (int) text.size);
-    size -= (int) (text.size - span_find(text, '='));
-    return size > 0 && codecs_decompress(PACKED_ZSTD, span_make(packed.data, (size_t) size),
-                                         SETTING_SIZE_MAX + 1, steps, NULL) == 0;
+    return base64_decode(text, &packed).size != 0 &&
+           codecs_decompress(PACKED_ZSTD, buf_span(&packed), SETTING_SIZE_MAX + 1, steps, NULL) ==
+               0;
 }
 
 struct span long_list_unpack(struct span stored, struct buf *room)

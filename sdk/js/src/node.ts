@@ -34,14 +34,18 @@ export async function connect(server?: string, options: ConnectOptions = {}): Pr
 }
 
 function readLoginFile(path: string): string {
-  let bytes;
+  let text;
   try {
-    bytes = readFileSync(path);
+    text = readFileSync(path, "utf8");
   } catch (error) {
     throw new RailgunError(Code.IO, `cannot read ${path}: ${(error as Error).message}`);
   }
-  // The string is ASCII. So this reads UTF-8, UTF-16 and UTF-32, with or without a BOM.
-  const line = bytes.toString("latin1").replaceAll("\0", "").replace(/^[\x80-\xff]+/, "").trim();
+  // Node.js reads invalid bytes as U+FFFD. NULs give away UTF-16 without a byte order mark.
+  const badLine = text.split("\n").findIndex((line) => /[\0\uFFFD]/.test(line)) + 1;
+  if (badLine !== 0) {
+    throw usage(`${path}, line ${badLine}: not UTF-8: convert it with \`iconv -f UTF-16 -t UTF-8\``);
+  }
+  const line = text.trim(); // also removes a byte order mark
   if (/^railgun:\/\/.*$/.test(line)) return line;
   throw usage(`${path} must have one line: the connection string`);
 }

@@ -39,7 +39,7 @@ test("a program that does not close ends when its work is done, also with TLS", 
   const file = `${node.folder}/token`;
   const login = node.adminctl("user", "add", "shop", "--role", "write,consume");
   const local = login.replace(/@[^/]*/, `@${node.address}`);
-  writeFileSync(file, Buffer.from(`\uFEFF${local}\r\n\r\n`, "utf16le"));
+  writeFileSync(file, `\uFEFF${local}\r\n\r\n`);
   await program(t, `file:${file}`, `const stream = client.stream("${stream.name}");
     await client.subscribe("idle");
     const consumer = await stream.consume({ group: "g" });

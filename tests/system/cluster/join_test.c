@@ -14,7 +14,7 @@
 #include "common/bus/join.h"
 #include "common/bus/keys.h"
 #include "common/daemon/admission.h"
-#include "common/wire/invitation.h"
+#include "common/daemon/invitation.h"
 
 enum {
     OK = 0,

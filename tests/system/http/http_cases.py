@@ -82,7 +82,9 @@ def records() -> None:
     assert ask("POST", RECORDS, LINES, exported.body).json()["last_offset"] == 6
     assert ask("GET", RECORDS + "?from=-3&limit=1").records()[0]["headers"] == first["headers"]
     text = '\r\n{"payload": "\u20ac"}\r\n \r\n{"payload": "b", "colour": 1}'
-    for body in (codecs.BOM_UTF8 + text.encode(), text.encode("utf-16")):
+    for encoding in ("utf-16", "utf-16-le", "cp1252"):
+        assert b"not UTF-8" in ask("POST", RECORDS, LINES, text.encode(encoding)).body
+    for body in (codecs.BOM_UTF8 + text.encode(), text.encode()):
         answer = ask("POST", RECORDS, LINES, body).json()
         assert (answer["stored"], answer["records"], answer["ignored"]) == (4, 2, "colour")
         assert ask("GET", RECORDS + "?from=-2").payloads() == ["\u20ac", "b"]

@@ -25,18 +25,21 @@ TEST_WITHIN(text_of_windows_is_published_and_imported_and_logs_in, 180)
     expect(node, "n=0; for form in bom wide; do { echo a | $form; echo; } > in; "
                  "for how in 'pub NAME' 'pub NAME -D \\n' 'stream import NAME --format raw'; do "
                  "n=$((n + 1)); $A stream ensure p$n; $A ${how/NAME/p$n} < in 2> err; "
-                 "grep 'byte order mark of UTF' err; $A read p$n | cmp - in; done; done; "
+                 "grep 'begins with a byte order mark' err; $A read p$n | cmp - in; done; done; "
                  "$A stream ensure w; $A pub w --whole < in; $A read w | head -c -1 | cmp - in");
     expect(node, "$A stream ensure i; printf '{\"payload\":\"a\",\"x\":1}\\r\\n\\r\\n"
-                 "{\"payload\":\"b\",\"headers\":null}\\n\\n{}\\n{\"payload\":\"c\"}' | wide > in; "
+                 "{\"payload\":\"b\",\"headers\":null}\\n\\n{}\\n{\"payload\":\"c\"}' | bom > in; "
+                 "wide < in | $A stream import i 2> err && false; grep 'not UTF-8.*iconv' err; "
                  "$A stream import i in 2> err && false; grep \"line 1: .*unknown field 'x'\" err; "
                  "$A pub i a; $A stream import i in --skip 1 2> err && false; "
                  "grep 'line 5: not stored' err; grep -e '--skip 3' err; "
                  "$A stream import i in --skip 5; has i 'a b c'");
     expect(node, "$A user add ann --role read > plain; export XDG_CONFIG_HOME=$D/home; "
-                 "for form in bom wide; do (echo; cat plain) | sed 's/$/\\r/' | $form > saved; "
+                 "(echo; cat plain) | sed 's/$/\\r/' | bom > saved; "
                  "${A%% *} -s file:saved auth whoami | grep ann; "
-                 "${A%% *} login < saved | grep ann; done");
+                 "${A%% *} login < saved | grep ann; wide < plain > saved; "
+                 "${A%% *} -s file:saved auth whoami 2>&1 | grep 'saved, line 1: not UTF-8'; "
+                 "${A%% *} login < saved 2>&1 | grep 'not UTF-8'");
 }
 
 TEST_WITHIN(a_backup_that_was_packed_again_is_restored, 180)

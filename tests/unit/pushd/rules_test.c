@@ -96,6 +96,21 @@ TEST(accepted_is_found_anywhere_in_a_long_answer)
     }
 }
 
+TEST(an_object_in_utf16_does_not_confirm_the_whole_batch)
+{
+    for (size_t skipped = 0; skipped <= 2; skipped += 2) { /* with a byte order mark, and without */
+        LOCAL_BUF(wide);
+        buf_append_text(&wide, "\xff\xfe");
+        for (const char *at = "{\"accepted\": 4}"; *at != '\0'; at++) {
+            buf_append(&wide, span_make((const char[]){*at, 0}, 2));
+        }
+        struct answer answer = answer_of((struct answer_source){.status = 200, .is_to_batch = true},
+                                         span_after(buf_span(&wide), skipped));
+        ck_assert_int_eq(answer.kind, ANSWER_WAIT);
+        ck_assert_ptr_nonnull(strstr(answer.text, "in UTF-8"));
+    }
+}
+
 TEST(each_answer_has_its_meaning)
 {
     static const struct {

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/daemon/invitation.h"
 #include "common/wire/fields.h"
-#include "common/wire/invitation.h"
 #include "common/wire/pb.h"
 #include "tests/unit/raftd/catalog_lib.h"
 

@@ -3,8 +3,9 @@
 
 #include <string.h>
 
-#include "common/wire/invitation.h"
 #include "tests/lib/test.h"
+
+#include "common/daemon/invitation.h"
 
 TEST(settings_are_shown_without_comments_and_secret_values)
 {

@@ -265,10 +265,9 @@ TEST(the_rest_of_a_pipe_is_counted_only_after_its_writer_has_ended)
     lines_release(&lines);
 }
 
-TEST(marked_text_is_converted_wherever_its_bytes_are_split)
+TEST(text_loses_its_byte_order_mark_wherever_its_bytes_are_split)
 {
-    static const char text[] = "\xff\xfe"
-                               "a\0\n\0\x0a\x01\x3c\xd8\x4e\xdf\n\0z\0";
+    static const char text[] = "\ufeffa\n\u010a\U0001F34E\nz";
     for (size_t split = 1; split < sizeof(text) - 1; split++) {
         int ends[2];
         struct lines lines;
@@ -282,25 +281,6 @@ TEST(marked_text_is_converted_wherever_its_bytes_are_split)
         expect(&lines, "\u010a\U0001F34E");
         expect(&lines, "z");
         expect_end(&lines);
-        lines_release(&lines);
-        (void) close(ends[0]);
-    }
-}
-
-TEST(a_line_that_is_not_in_the_encoding_is_an_error_after_the_good_ones)
-{
-    static const char *const texts[] = {"\xfe\xff\x01\x01\0\n\xdc\x01", "\xfe\xff\x01\x01\0\n\x01"};
-    for (size_t i = 0; i < 2; i++) {
-        int ends[2];
-        struct lines lines;
-        struct span line;
-        ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
-        ck_assert_int_gt(write(ends[1], texts[i], 8 - i), 0);
-        (void) close(ends[1]);
-        lines_init(&lines, ends[0]);
-        lines.is_text = true;
-        expect(&lines, "\u0101");
-        ck_assert_int_eq(lines_next(&lines, &line), ERR_BAD_FORMAT);
         lines_release(&lines);
         (void) close(ends[0]);
     }

@@ -159,6 +159,7 @@ TEST(what_is_no_record_is_refused_with_the_reason)
         {"{}", "no payload"},
         {"{\"payload\": 5}", "must be texts"},
         {"{\"payload\": \"a", "cut off"},
+        {"{\"payload\": \"f\xfcr\"}", "not UTF-8: convert it with `iconv"},
         {"{\"payload\": \"a\"", "not a JSON object"},
         {"{\"payload\": \"a\"} {}", "something follows"},
         {"{\"payload\": \"\\x\"}", "escape"},

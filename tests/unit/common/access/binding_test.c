@@ -48,6 +48,8 @@ TEST(a_name_has_one_spelling_and_different_names_stay_apart)
         {"CN=\\#040161", "CN=\\#040161"},
         {"CN=\\ a\\=b\\ ", "CN=\\ a=b\\ "},
         {"O=\\C3\\BC,O=#1e0200fc,O=#1401fc", "O=ü,O=ü,O=ü"},
+        {"O=#1602c3bc,O=#1c04000000fc,O=#0c00", "O=ü,O=ü,O="},
+        {"O=#1601fc,O=#0c0261,O=#0c016162,O=#020101", "O=#1601fc,O=#0c0261,O=#0c016162,O=#020101"},
         {"E=a@b,OID.1.2.840.113549.1.9.1=#1603614062", "EMAILADDRESS=a@b,EMAILADDRESS=a@b"},
         {"UID=7 + CN=a,1.2.3=x", "CN=a+UID=7,1.2.3=x"},
         {"DNS:Shop.Example", "dns:shop.example"},

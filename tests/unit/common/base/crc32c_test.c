@@ -1,8 +1,9 @@
-/* crc32c: the published test values are correct, and hardware, tables and a bit-by-bit computation
- * give equal results. */
+/* crc32c: the published test values are correct, and a bit-by-bit computation gives equal sums. */
 #include "common/base/crc32c.h"
 
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "common/base/mem.h"
 #include "common/base/rand.h"
@@ -26,7 +27,6 @@ static uint32_t crc_bitwise(uint32_t crc, struct span bytes)
 static void check_known(struct span bytes, uint32_t crc)
 {
     ck_assert_uint_eq(crc32c_extend(0, bytes), crc);
-    ck_assert_uint_eq(crc32c_extend_portable(0, bytes), crc);
     ck_assert_uint_eq(crc_bitwise(0, bytes), crc);
 }
 
@@ -58,12 +58,11 @@ TEST(both_ways_agree_at_every_size_and_address)
         uint32_t start = (uint32_t) prng_next(&prng);
         uint32_t crc = crc_bitwise(start, span);
         ck_assert_uint_eq(crc32c_extend(start, span), crc);
-        ck_assert_uint_eq(crc32c_extend_portable(start, span), crc);
     }
     for (unsigned i = 0; i < 300; i++) {
         size_t from = prng_below(&prng, 16);
         struct span span = span_make(bytes + from, prng_below(&prng, SIZE - from));
-        ck_assert_uint_eq(crc32c_extend(0, span), crc32c_extend_portable(0, span));
+        ck_assert_uint_eq(crc32c_extend(0, span), crc_bitwise(0, span));
     }
     struct span all = span_make(bytes, SIZE);
     ck_assert_uint_eq(crc32c_extend(0, all), crc_bitwise(0, all));
@@ -87,12 +86,15 @@ TEST(a_checksum_may_be_continued_anywhere)
     mem_free(bytes);
 }
 
+/* Sanitizers do not see into ISA-L, so the bytes touch pages that cannot be read. */
 TEST(the_checksum_reads_nothing_beyond_the_bytes)
 {
-    for (size_t size = 1; size < 500; size++) {
-        uint8_t *exact = mem_new(size); /* the sanitizer finds accesses before and after it */
-        struct span span = span_make(exact, size);
-        ck_assert_uint_eq(crc32c_extend(0, span), crc32c_extend_portable(0, span));
-        mem_free(exact);
+    size_t page = (size_t) getpagesize();
+    uint8_t *pages = mmap(NULL, 3 * page, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    ck_assert_int_eq(mprotect(pages + page, page, PROT_READ), 0);
+    for (size_t size = 1; size < 1100; size++) {
+        uint32_t crc = crc32c_extend(0, span_make(pages + page, size));
+        ck_assert_uint_eq(crc32c_extend(0, span_make(pages + 2 * page - size, size)), crc);
     }
+    ck_assert_int_eq(munmap(pages, 3 * page), 0);
 }

@@ -50,15 +50,8 @@ TEST(the_keys_of_the_profile_are_found_however_the_file_is_written)
         "[DEFAULT]\n" KEYS("ALL") "[default]\naws_access_key_id = OURS\n",
     };
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        struct buf wide CLOSED_BY(buf_release) = {0};
         begin(texts[i], "[default]\n" KEYS("CONFIG"));
         expect_keys(texts[i]);
-        buf_append_text(&wide, "\xff\xfe");
-        for (const char *at = strchr(texts[i], '['); *at != '\0'; at++) {
-            buf_append(&wide, span_make((const char[]){*at, 0}, 2));
-        }
-        save("AWS_SHARED_CREDENTIALS_FILE", buf_span(&wide));
-        expect_keys("UTF-16");
     }
     begin("[default]\naws_access_key_id\u00a0=\u00a0OURS\naws_secret_access_key=a#b ;c", "");
     expect_keys("no-break spaces");
@@ -77,6 +70,7 @@ TEST(a_file_that_is_not_clear_is_refused_with_its_line_and_without_its_keys)
         {"[default]\naws_access_key_id = OURS\n aws_secret_access_key = a\n",
          "line 3: it is indented"},
         {"[default]\n" KEYS("\"OURS\""), "line 2: aws_access_key_id has spaces or quotes"},
+        {"[default]\n" KEYS("OURS\xfc"), "FILE, line 2: not UTF-8"},
         {"[default]\naws_access_key_id OURS\n", "line 2: write NAME = VALUE"},
     };
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
@@ -129,4 +123,16 @@ TEST(an_address_that_works_is_not_spoilt_by_the_files)
     expect_address("s3://b?endpoint=http://127.0.0.1:1", "s3://b?endpoint=http://127.0.0.1:1");
     ck_assert_int_eq(setenv("AWS_CONFIG_FILE", test_folder(), 1), 0); /* cannot be read */
     expect_address("s3://b", "s3://b");
+}
+
+TEST(a_config_file_in_utf16_is_not_passed_over)
+{
+    LOCAL_BUF(out);
+    LOCAL_BUF(sources);
+    LOCAL_BUF(problem);
+    begin("", "");
+    save("AWS_CONFIG_FILE", span_make("\xff\xfe[\0x\0]\0", 8));
+    ck_assert_int_eq(aws_address_complete("s3://b", true, &out, &sources, &problem),
+                     ERR_BAD_FORMAT);
+    ck_assert_ptr_nonnull(strstr(buf_text(&problem), "AWS_CONFIG_FILE, line 1: not UTF-8"));
 }

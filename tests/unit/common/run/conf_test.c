@@ -151,7 +151,7 @@ TEST(wrong_types_and_values_out_of_limits_are_errors)
         {"dir = \"a;\nport = 5;", "configuration:1: this text has no closing quote"},
         {"dir = \"a;\nverbose = \"true\";", "(is a quote missing in line 1?)"},
         {"port = 5; /* to be\n", "this comment has no end"},
-        {"# f\xfcr\n\ndir = \"f\xfcr\";", "configuration:3: not UTF-8: save the file as UTF-8"},
+        {"# for\n\ndir = \"f\xfcr\";", "configuration:3: not UTF-8: convert it with `iconv"},
     };
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         const char *text = problem_of(wrong[i].text);
@@ -216,7 +216,7 @@ TEST(files_are_read_and_what_is_wrong_with_them_is_told)
     test_write(path, "timeout = 9;\0x = 1;", 19);
     buf_reset(&problem);
     ck_assert_int_eq(conf_read_file(&table, path, &values, &problem), ERR_BAD_CONFIG);
-    ck_assert_ptr_nonnull(strstr(buf_text(&problem), "NUL"));
+    ck_assert_ptr_nonnull(strstr(buf_text(&problem), "testd.conf:1: not UTF-8"));
     test_write_text(path, "timeout = 99;\n");
     buf_reset(&problem);
     ck_assert_int_eq(conf_read_file(&table, path, &values, &problem), 0);

@@ -1,4 +1,5 @@
 /* conf_text: configuration as people write and save it. */
+#include "common/base/text.h"
 #include "common/run/conf_text.h"
 
 #include <string.h>
@@ -7,23 +8,18 @@
 
 #include "tests/lib/test.h"
 
-/* Check that the bytes can be parsed, and that `path` has this value. */
-static void check_bytes(const void *bytes, size_t size, const char *path, const char *expected)
+/* Check that the text can be parsed, and that `path` has this value. */
+static void check(const char *text, const char *path, const char *expected)
 {
     config_t config;
     const char *value = NULL;
     struct buf problem CLOSED_BY(buf_release) = {0};
     unsigned line = 0;
-    ck_assert_msg(conf_text_parse(span_make(bytes, size), &config, &line, &problem) == 0,
-                  "line %u: %s", line, buf_text(&problem));
+    ck_assert_msg(conf_text_parse(span_of(text), &config, &line, &problem) == 0, "line %u: %s",
+                  line, buf_text(&problem));
     ck_assert_int_eq(config_lookup_string(&config, path, &value), CONFIG_TRUE);
     ck_assert_str_eq(value, expected);
     config_destroy(&config);
-}
-
-static void check(const char *text, const char *path, const char *expected)
-{
-    check_bytes(text, strlen(text), path, expected);
 }
 
 TEST(integers_keep_all_their_digits)
@@ -39,21 +35,12 @@ TEST(integers_keep_all_their_digits)
     check("a = 99999999999999999999;", "a", "99999999999999999999");
 }
 
-TEST(any_encoding_of_unicode_and_any_line_ends_are_read)
+TEST(a_byte_order_mark_and_any_line_ends_are_read)
 {
     static const char text[] = "# a comment\r\na = \"\u00e9\U0001F680\";\r\nb = 2;\r\n";
-    static const char little[] = "\xff\xfe"
-                                 "a\0=\0\"\0\xe9\0\x3d\xd8\x80\xde\"\0;\0\r\0\n\0b\0=\0\x32\0";
-    static const char big[] = "\xfe\xff\0a\0=\0\"\0\xe9\xd8\x3d\xde\x80\0\"\0;\0\r\0\n\0b\0=\0\x32";
     check(text, "a", "\u00e9\U0001F680");
     check(text, "b", "2");
     check("\xef\xbb\xbf# a comment\ra = 1;\rb = 2;\r", "b", "2");
-    for (size_t skipped = 0; skipped <= 2; skipped += 2) { /* with a byte order mark, and without */
-        check_bytes(little + skipped, sizeof(little) - 1 - skipped, "a", "\u00e9\U0001F680");
-        check_bytes(little + skipped, sizeof(little) - 1 - skipped, "b", "2");
-        check_bytes(big + skipped, sizeof(big) - 1 - skipped, "a", "\u00e9\U0001F680");
-        check_bytes(big + skipped, sizeof(big) - 1 - skipped, "b", "2");
-    }
 }
 
 TEST(keys_with_dots_are_members_of_groups)
@@ -76,11 +63,10 @@ TEST(values_need_no_quotes_where_they_are_clear)
     check("a =\u00a0True;", "a", "True");
 }
 
-TEST(quotes_of_all_kinds_enclose_a_text)
+TEST(single_or_double_quotes_enclose_a_text)
 {
-    check("a = \u201cone \\\" two\u201d;", "a", "one \" two");
-    check("a = \u201eeins\u201c;", "a", "eins");
-    check("a = 'one'; b = \u2018two\u2019;", "b", "two");
+    check("a = \"one \\\" two\";", "a", "one \" two");
+    check("a = 'one'; b = 'a \"two\"';", "b", "a \"two\"");
     check("a = \"the \u201cbest\u201d shop's\";", "a", "the \u201cbest\u201d shop's");
     check("a = \"one\\n\" /* and */ \"t\\x77o\\q\";", "a", "one\ntwo\\q");
 }
@@ -96,6 +82,10 @@ TEST(what_cannot_be_read_is_refused_with_its_line)
         {"a = (1\n2);", 2, "',' or ')' is expected here, not '2'"},
         {"a = \"x;\nb = \"y\";\n", 2,
          "'=' is expected here, not '\"' (is a quote missing in line 1?)"},
+        {"a = 1;\nb = \u201cx\u201d;", 2,
+         "a text with '\\xe2' in it must be in straight (\") quotes"},
+        {"a = 1;\nb = \"f\xfcr\";", 2, TEXT_NOT_UTF8},
+        {"\xff\xfez", 1, TEXT_NOT_UTF8},
         {"a..b = 1;", 1, ": is not a key"},
         {"a = \"\\x00\";", 1, "a text cannot hold a NUL"},
     };

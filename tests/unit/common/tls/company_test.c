@@ -271,20 +271,27 @@ static void edit(struct firm *self, bool is_utf16)
 
 TEST_WITH(firm, files_from_windows_and_in_der_work)
 {
-    for (int kind = 0; kind < 3; kind++) {
-        put(firm, firm->leaf, kind == 2 ? DER : PEM);
-        put(firm, firm->middle, kind == 2 ? DER : PEM);
-        if (kind != 2) {
-            edit(firm, kind == 1);
-        }
-        save(firm, firm->chain_file);
-        put(firm, firm->leaf, kind == 2 ? KEY_DER : KEY_PEM);
-        if (kind != 2) {
-            edit(firm, kind == 1);
-        }
-        save(firm, firm->key_file);
-        expect_in_use(firm);
-    }
+    LOCAL_BUF(first);
+    put(firm, firm->leaf, PEM);
+    edit(firm, false);
+    first = firm->text;
+    firm->text = (struct buf){0};
+    put(firm, firm->middle, PEM);
+    edit(firm, false);
+    buf_append(&first, buf_span(&firm->text)); /* two files were joined, each with its mark */
+    buf_set(&firm->text, buf_span(&first));
+    save(firm, firm->chain_file);
+    put(firm, firm->leaf, KEY_PEM);
+    edit(firm, false);
+    save(firm, firm->key_file);
+    expect_in_use(firm);
+
+    put(firm, firm->leaf, DER);
+    put(firm, firm->middle, DER);
+    save(firm, firm->chain_file);
+    put(firm, firm->leaf, KEY_DER);
+    save(firm, firm->key_file);
+    expect_in_use(firm);
 }
 
 TEST_WITH(firm, files_that_cannot_work_are_named_with_the_cause_and_change_nothing)
@@ -310,6 +317,10 @@ TEST_WITH(firm, files_that_cannot_work_are_named_with_the_cause_and_change_nothi
     firm->text.size -= 100;
     save(firm, firm->chain_file);
     expect_problem(firm, 0, "own.pem", "cut short");
+    put(firm, firm->leaf, PEM);
+    edit(firm, true);
+    save(firm, firm->chain_file);
+    expect_problem(firm, 0, "own.pem", "line 1: not UTF-8");
     put(firm, firm->middle, PEM);
     save(firm, firm->chain_file);
     expect_problem(firm, 0, "own.key", "is not the key");

@@ -131,6 +131,7 @@ static int read_list(const char *document, struct buf *names, struct s3_page *pa
     return s3_list_read(span_of(document), "root/", &query, page);
 }
 
+#define LIST(content)   "<ListBucketResult>" content "</ListBucketResult>"
 #define ITEM(key, size) "<Contents><Key>" key "</Key><Size>" size "</Size></Contents>"
 
 TEST(a_list_has_only_valid_names_after_the_one_given)
@@ -163,6 +164,33 @@ TEST(a_key_that_is_repeated_counts_once)
     s3_page_release(&page);
 }
 
+TEST(entities_and_cdata_are_decoded)
+{
+    LOCAL_BUF(names);
+    struct s3_page page = {0};
+    static const char list[] = "\ufeff" LIST(ITEM(
+        "root&#47;<![CDATA[s/2]]>", "3") "<NextContinuationToken>a&amp;b</NextContinuationToken>");
+    ck_assert_int_eq(read_list(list, &names, &page), 0);
+    ck_assert_str_eq(buf_text(&names), "s/2=3 ");
+    ck_assert_str_eq(buf_text(&page.token), "a&b");
+    s3_page_release(&page);
+}
+
+TEST(an_error_page_becomes_one_line_without_the_secret)
+{
+    static const char *const pages[][2] = {
+        {"", ""},
+        {"<Error><Code>No</Code><Message>a &lt;b&gt;\n c</Message></Error>", ", No (a <b> c)"},
+        {"<Error><Code>No</Code><Message>bad token123</Message><Cut", ", No (bad)"},
+        {"<html><hr><h1>Bad Gateway</h1>f\xfcr token123", " (Bad Gateway f?r)"},
+    };
+    for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
+        LOCAL_BUF(line);
+        xml_append_error(&line, span_of(pages[i][0]), span_of("token123"));
+        ck_assert_str_eq(buf_text(&line), pages[i][1]);
+    }
+}
+
 TEST(damaged_lists_are_refused)
 {
     static const char *const wrong[] = {
@@ -170,10 +198,11 @@ TEST(damaged_lists_are_refused)
         "<html><body>Welcome</body></html>",
         "<ListBucketResult",
         "<ListBucketResult><",
-        "<ListBucketResult>" ITEM("b", "1") ITEM("a", "1"),
+        "<ListBucketResult>" ITEM("a", "1"),
+        LIST(ITEM("b", "1") ITEM("a", "1")),
         "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>",
-        "<ListBucketResult>" ITEM("a", "-1"),
-        "<ListBucketResult>" ITEM("%a", "1"),
+        LIST(ITEM("a", "-1")),
+        LIST(ITEM("%a", "1")),
     };
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         struct buf names CLOSED_BY(buf_release) = {0};

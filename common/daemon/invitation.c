@@ -1,10 +1,14 @@
 /* invitation: see the header. The text is "rgj1.", then a message and its checksum in base64url
  * without padding (RFC 4648), so it can be pasted anywhere. */
-#include "common/wire/invitation.h"
+#include "common/daemon/invitation.h"
 
+#include <endian.h>
+
+#include "common/base/base64.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
@@ -15,40 +19,12 @@
 enum { CHECKSUM_SIZE = 4 };
 
 static const char INVITATION_PREFIX[] = "rgj1.";
-static const char base64url[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-static void text_encode(struct span bytes, struct buf *out)
+/* Append the CRC32C of the message, big-endian. */
+static void checksum_append(struct buf *out, struct span message)
 {
-    uint32_t bits = 0;
-    unsigned count = 0;
-    for (size_t i = 0; i < bytes.size; i++) {
-        bits = bits << 8 | bytes.data[i];
-        for (count += 8; count >= 6; count -= 6) {
-            buf_append_byte(out, (uint8_t) base64url[bits >> (count - 6) & 63]);
-        }
-    }
-    if (count > 0) {
-        buf_append_byte(out, (uint8_t) base64url[bits << (6 - count) & 63]);
-    }
-}
-
-static int text_decode(struct span text, struct buf *out)
-{
-    uint32_t bits = 0;
-    unsigned count = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        const char *at = text.data[i] != 0 ? strchr(base64url, text.data[i]) : NULL;
-        if (at == NULL) {
-            return ERR_BAD_FORMAT;
-        }
-        bits = bits << 6 | (uint32_t) (at - base64url);
-        count += 6;
-        if (count >= 8) {
-            count -= 8;
-            buf_append_byte(out, (uint8_t) (bits >> count));
-        }
-    }
-    return 0;
+    uint32_t checksum = htobe32(crc32c_extend(0, message));
+    buf_append(out, span_make(&checksum, CHECKSUM_SIZE));
 }
 
 void invitation_write(const struct invitation *self, struct buf *out)
@@ -63,12 +39,9 @@ void invitation_write(const struct invitation *self, struct buf *out)
         pb_append_varint(&message, CLUSTER_INVITATION__PORTS, self->ports[i]);
     }
     VIEW_WRITE(&message, cluster_invitation, .open = self->is_open);
-    uint32_t checksum = crc32c_extend(0, buf_span(&message));
-    for (int shift = 24; shift >= 0; shift -= 8) {
-        buf_append_byte(&message, (uint8_t) (checksum >> shift));
-    }
+    checksum_append(&message, buf_span(&message));
     buf_append_text(out, INVITATION_PREFIX);
-    text_encode(buf_span(&message), out);
+    base64url_encode(out, buf_span(&message));
 }
 
 static int invitation_from(const Railgun__ClusterInvitation *message,
@@ -96,52 +69,41 @@ static int invitation_from(const Railgun__ClusterInvitation *message,
     return 0;
 }
 
-/* Is `checksum` the checksum of the message? A wrong byte must not go unnoticed: with a wrong
- * cluster ID, a node would join and then be refused. */
-static bool checksum_is_right(struct span message, const uint8_t *checksum)
-{
-    uint32_t crc = crc32c_extend(0, message);
-    for (size_t i = 0; i < CHECKSUM_SIZE; i++) {
-        if (checksum[i] != (uint8_t) (crc >> (24 - 8 * i))) {
-            return false;
-        }
-    }
-    return true;
-}
-
+/* The checksum finds a mistyped token. With a wrong cluster ID, a node would join and then be
+ * refused. */
 static int packed_read(struct span bytes, struct invitation *ret_invitation)
 {
     LOCAL_MESSAGE(Railgun__ClusterInvitation, message);
+    LOCAL_BUF(checksum);
     if (bytes.size < CHECKSUM_SIZE) {
         return ERR_BAD_FORMAT;
     }
     struct span packed = span_make(bytes.data, bytes.size - CHECKSUM_SIZE);
-    int error = SCAN_UNPACK_FOREIGN(packed, railgun__cluster_invitation, &message);
-    if (error == 0) {
-        error = invitation_from(message, ret_invitation);
+    checksum_append(&checksum, packed);
+    if (!span_equal(buf_span(&checksum), span_after(bytes, packed.size)) ||
+        SCAN_UNPACK_FOREIGN(packed, railgun__cluster_invitation, &message) != 0) {
+        return ERR_BAD_FORMAT;
     }
-    return error == 0 && checksum_is_right(packed, bytes.data + packed.size) ? 0 : ERR_BAD_FORMAT;
+    return invitation_from(message, ret_invitation);
 }
 
 int invitation_read(struct span text, struct invitation *ret_invitation)
 {
-    size_t prefix = sizeof(INVITATION_PREFIX) - 1;
+    struct span prefix = span_of(INVITATION_PREFIX);
     LOCAL_BUF(clean);
     LOCAL_BUF(bytes);
-    int error = ERR_BAD_FORMAT;
     if (text.size > INVITATION_TEXT_MAX) {
-        return error;
+        return ERR_BAD_FORMAT;
     }
     for (size_t i = 0; i < text.size; i++) {
         if (text.data[i] == 0 || strchr(" \t\r\n\"'", text.data[i]) == NULL) {
             buf_append_byte(&clean, text.data[i]);
         }
     }
-    if (clean.size > prefix && memcmp(clean.data, INVITATION_PREFIX, prefix) == 0) {
-        error = text_decode(span_make(clean.data + prefix, clean.size - prefix), &bytes);
+    text = text_skip_bom(buf_span(&clean));
+    if (!span_begins_with(text, prefix) ||
+        !base64_decode_as(BASE64_URL, span_after(text, prefix.size), &bytes)) {
+        return ERR_BAD_FORMAT;
     }
-    if (error == 0) {
-        error = packed_read(buf_span(&bytes), ret_invitation);
-    }
-    return error;
+    return packed_read(buf_span(&bytes), ret_invitation);
 }

@@ -1,7 +1,7 @@
 /* invitation: the text of a join token. It says where a cluster can be joined, and contains the key
  * to expect there and the secret to send. */
-#ifndef COMMON_WIRE_INVITATION_H
-#define COMMON_WIRE_INVITATION_H
+#ifndef COMMON_DAEMON_INVITATION_H
+#define COMMON_DAEMON_INVITATION_H
 
 #include "common/wire/cluster.h"
 
