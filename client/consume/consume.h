@@ -255,6 +255,8 @@ uint64_t untaken_in_current(const struct rg_consumer *self);
 struct ranges *untaken_drop(struct rg_consumer *self);
 /* Takes over that result. */
 void untaken_give_back(struct rg_consumer *self, struct ranges *untaken);
+/* Give back all queued deliveries. Lock held. */
+void consumer_give_back_queue(struct rg_consumer *self);
 
 /* --- drain.c --- */
 
@@ -273,8 +275,6 @@ void consumers_flush(struct rg_client *client, uint64_t deadline_us);
  * groups, which is no crash. Returns whether there were any. Lock held. */
 bool consumers_leave(struct rg_client *client);
 
-/* Give back all queued deliveries. Lock held. */
-void consumer_give_back_queue(struct rg_consumer *self);
 /* Give back the rest of the current delivery. Called by the thread that pulls or pushes, without
  * the lock. */
 void consumer_give_back_walk(struct rg_consumer *self);

@@ -30,12 +30,10 @@ struct catch_up {
     bool is_raftd_confirmed;
     bool has_catalog;
     bool is_behind;       /* it may have missed a change */
-    bool has_stalled;     /* since the last round */
     unsigned rounds_left; /* for which input may wait; only a calm round renews them */
     uint64_t revision;    /* the leader's; UINT64_MAX: not known yet */
     uint64_t question;    /* 0: none is open */
-    struct stall stall;
-    struct wheel_timer timer;
+    struct stall_watch stalls;
 };
 
 static void end_if_reached(struct catch_up *self)
@@ -94,11 +92,10 @@ static void begin(struct catch_up *self)
 }
 
 /* A long turn is a stall, too: nothing is read from raftd meanwhile. */
-static void notice_stall(struct catch_up *self, uint64_t gap_ms)
+static void on_stall(void *ud)
 {
-    if (self->has_catalog && gap_ms >= STALL_MS) {
-        (void) stall_note_awake(&self->stall); /* so that it is noticed once */
-        self->has_stalled = true;
+    struct catch_up *self = ud;
+    if (self->has_catalog) {
         begin(self);
     }
 }
@@ -106,21 +103,17 @@ static void notice_stall(struct catch_up *self, uint64_t gap_ms)
 static bool input_waits(void *ud)
 {
     struct catch_up *self = ud;
-    notice_stall(self, stall_gap_ms(&self->stall));
+    stall_watch_check(&self->stalls);
     return self->is_behind && self->rounds_left != 0;
 }
 
-static void on_round(struct wheel_timer *timer, void *ud)
+static void on_round(void *ud, bool has_stalled)
 {
     struct catch_up *self = ud;
-    loop_timer_start(self->frontd->loop, timer, ROUND_MS);
-    notice_stall(self, stall_note_awake(&self->stall));
     if (self->is_behind && self->question == 0) {
         ask(self);
     }
-    bool is_calm = !self->is_behind && !self->has_stalled;
-    self->has_stalled = false;
-    if (is_calm) {
+    if (!self->is_behind && !(has_stalled && self->has_catalog)) { /* a calm round */
         self->rounds_left = WAIT_ROUNDS;
     } else if (self->rounds_left != 0 && --self->rounds_left == 0) {
         log_info("the catalogue's leader has not confirmed the catalogue here",
@@ -160,9 +153,13 @@ struct catch_up *catch_up_new(struct frontd *frontd, struct upstream *const *raf
                               void (*on_change)(struct frontd *frontd))
 {
     struct catch_up *self = OWNER_NEW(frontd->owner, struct catch_up);
-    *self = (struct catch_up){.frontd = frontd, .raftd = raftd, .on_change = on_change};
-    owner_timer(frontd->owner, &self->timer, on_round, self);
-    on_round(&self->timer, self);
+    *self = (struct catch_up){
+        .frontd = frontd,
+        .raftd = raftd,
+        .on_change = on_change,
+        .rounds_left = WAIT_ROUNDS,
+        .stalls = {frontd->loop, ROUND_MS, STALL_MS, on_stall, on_round, .ud = self}};
+    stall_watch_start(&self->stalls, frontd->owner);
     conn_set_use_gate(frontd->conns, input_waits, self);
     return self;
 }

@@ -39,7 +39,8 @@ def test_messages_that_are_kept_for_a_mirror_give_way_at_a_quota(_: Node) -> Non
         site = Site(node, "default")
         site.do("stream ensure jobs --retention acked")
         site.do("group ensure jobs workers --dlq failed")
-        Link(node, "").ask("read_state", {"stream": "jobs", "copier": {"id": 7, "end": 1}})
+        ask = {"stream": "jobs", "takes_jobs": True, "copier": {"id": 7, "end": 1}}
+        Link(node, "").ask("read_state", ask)
         for _batch in range(count // 2):
             site.do("pub jobs", f"{noise()}\n{noise()}\n")
         site.do(f"consume jobs -g workers -n {count} --reject")
