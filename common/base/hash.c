@@ -1,4 +1,4 @@
-/* hash: keyed hashing and two tables with open addressing. A table owns its slots, never the values
+/* hash: keyed hashing, and tables with open addressing. A table owns its slots, never the values
  * or the bytes of the keys.
  *
  * Slots are probed one after the other. A removed entry leaves a tombstone, unless the next slot is
@@ -99,46 +99,240 @@ static size_t hash_capacity_for(size_t count)
     return capacity;
 }
 
-/* --- tables with byte keys --- */
+/* --- the algorithm of both kinds of tables --- */
 
-/* A slot without a value is free (code 0) or a tombstone of a removed entry (code 1). */
-struct hash_slot {
-    struct span key;
+/* `code` is the key itself in a table of numbers, and the key's hash in a table of byte keys. A slot
+ * without a value is free (code 0) or a tombstone of a removed entry (code 1). */
+struct slot {
     uint64_t code;
     void *value;
 };
 
-struct hash {
-    struct hash_slot *slots;
+struct keyed_slot {
+    struct slot slot;
+    struct span key;
+};
+
+/* Functions take the size of a slot as `width`. It is a constant where they are inlined. */
+enum width { NUMBERS = sizeof(struct slot), KEYS = sizeof(struct keyed_slot) };
+
+struct table {
+    void *slots;
     size_t mask;  /* the capacity minus 1 */
     size_t count; /* slots with a value */
     size_t used;  /* slots with a value or a tombstone */
     uint64_t seed;
-    struct hash *old; /* NULL: none. Its entries are not in `count` */
-    size_t emptied;   /* so many of its first slots have no value */
+    uint64_t factor;
+    size_t base;       /* cursors of hash64_resume below it are from tables that are gone */
+    struct table *old; /* NULL: none. Its entries are not in `count` */
+    size_t emptied;    /* so many of its first slots have no value */
 };
 
-static bool hash_slot_is_free(const struct hash_slot *slot)
+struct hash {
+    struct table table;
+};
+
+struct hash64 {
+    struct table table;
+};
+
+static inline struct slot *slot_at(const struct table *self, enum width width, size_t index)
+{
+    return (void *) ((uint8_t *) self->slots + index * width);
+}
+
+static inline bool slot_is_free(const struct slot *slot)
 {
     return slot->value == NULL && slot->code == 0;
 }
 
+/* The index at which the search for this code begins. */
+static inline size_t table_home(const struct table *self, enum width width, uint64_t code)
+{
+    return (width == KEYS ? code : hash_fold(code ^ self->seed, self->factor)) & self->mask;
+}
+
+static struct table table_empty(void)
+{
+    static struct keyed_slot always_free;
+    return (struct table){.slots = &always_free,
+                          .seed = hash_new_seed(),
+                          .factor = hash_new_seed() | UINT64_C(0x8000000000000001)};
+}
+
+/* Free the slots, and the old table. */
+static void table_release(struct table *self, enum width width)
+{
+    if (self->old != NULL) {
+        table_release(self->old, width);
+        MEM_FREE(self->old);
+    }
+    if (self->mask != 0) {
+        chore_free(self->slots, (self->mask + 1) * width);
+    }
+}
+
+static size_t table_count(const struct table *self)
+{
+    return self->count + (self->old != NULL ? self->old->count : 0);
+}
+
+/* Search this table, but not its old one. `key` counts only in a table of byte keys. */
+static inline struct slot *table_find_here(const struct table *self, enum width width,
+                                           uint64_t code, struct span key)
+{
+    for (size_t i = table_home(self, width, code);; i = (i + 1) & self->mask) {
+        struct slot *slot = slot_at(self, width, i);
+        if (slot->code == code && slot->value != NULL &&
+            (width == NUMBERS || span_equal(((struct keyed_slot *) slot)->key, key))) {
+            return slot;
+        }
+        if (slot_is_free(slot)) {
+            return NULL;
+        }
+    }
+}
+
+static inline struct slot *table_find(const struct table *self, enum width width, uint64_t code,
+                                      struct span key)
+{
+    struct slot *slot = table_find_here(self, width, code, key);
+    return slot == NULL && self->old != NULL ? table_find_here(self->old, width, code, key) : slot;
+}
+
+/* Take a tombstone or a free slot for an entry that is not in the table. The caller fills it. */
+static inline struct slot *table_place(struct table *self, enum width width, uint64_t code)
+{
+    size_t i = table_home(self, width, code);
+    while (slot_at(self, width, i)->value != NULL) {
+        i = (i + 1) & self->mask;
+    }
+    self->used += slot_is_free(slot_at(self, width, i));
+    self->count++;
+    return slot_at(self, width, i);
+}
+
+/* Empty so many slots of the old table, if there is one. */
+static inline void table_move(struct table *self, enum width width, size_t slots)
+{
+    for (; self->old != NULL && slots != 0; slots--) {
+        struct slot *slot = slot_at(self->old, width, self->emptied++);
+        if (slot->value != NULL) {
+            memcpy(table_place(self, width, slot->code), slot, width);
+            *slot = (struct slot){.code = 1};
+            self->old->count--;
+        }
+        if (self->old->count == 0) {
+            self->base += self->old->mask + 1;
+            table_release(self->old, width);
+            MEM_FREE(self->old);
+        }
+    }
+}
+
+/* Begin to move all entries into new slots, and empty so many of the old slots now. */
+static void table_rebuild(struct table *self, enum width width, size_t slots)
+{
+    table_move(self, width, SIZE_MAX);
+    size_t capacity = hash_capacity_for(self->count);
+    self->old = mem_copy(self, sizeof(*self));
+    self->slots = width == KEYS ? (void *) MEM_NEW_ARRAY(capacity, struct keyed_slot)
+                                : MEM_NEW_ARRAY(capacity, struct slot);
+    self->mask = capacity - 1;
+    self->count = self->used = self->emptied = 0;
+    table_move(self, width, slots);
+}
+
+static inline void *table_put(struct table *self, enum width width, uint64_t code, struct span key,
+                              void *value)
+{
+    INVARIANT(value != NULL);
+    struct slot *slot = table_find(self, width, code, key);
+    void *before = slot != NULL ? slot->value : NULL;
+    if (slot == NULL) {
+        table_move(self, width, HASH_SLOTS_PER_PUT);
+        if (hash_is_full(self->used + table_count(self) - self->count, self->mask + 1)) {
+            table_rebuild(self, width, HASH_SLOTS_AT_ONCE);
+        }
+        slot = table_place(self, width, code);
+    }
+    *slot = (struct slot){code, value};
+    if (width == KEYS) {
+        ((struct keyed_slot *) slot)->key = key; /* an old key points into the old value */
+    }
+    return before;
+}
+
+static inline void *table_remove(struct table *self, enum width width, uint64_t code,
+                                 struct span key)
+{
+    struct slot *slot = table_find_here(self, width, code, key);
+    if (slot == NULL && self->old != NULL) {
+        self = self->old;
+        slot = table_find_here(self, width, code, key);
+    }
+    if (slot == NULL) {
+        return NULL;
+    }
+    void *before = slot->value;
+    size_t i = (size_t) ((uint8_t *) slot - (uint8_t *) self->slots) / width;
+    *slot = (struct slot){.code = 1};
+    self->count--;
+    if (slot_is_free(slot_at(self, width, (i + 1) & self->mask))) {
+        /* The next slot is free, so this tombstone and those right before it are not needed. */
+        while (slot->value == NULL && slot->code == 1) {
+            slot->code = 0;
+            self->used--;
+            i = (i - 1) & self->mask;
+            slot = slot_at(self, width, i);
+        }
+    }
+    return before;
+}
+
+/* The cursor counts the slots of the old table first. */
+static inline void *table_next(const struct table *self, enum width width, size_t *cursor)
+{
+    size_t old_slots = self->old != NULL ? self->old->mask + 1 : 0;
+    while (*cursor <= old_slots + self->mask) {
+        size_t at = (*cursor)++;
+        const struct slot *slot =
+            at < old_slots ? slot_at(self->old, width, at) : slot_at(self, width, at - old_slots);
+        if (slot->value != NULL) {
+            return slot->value;
+        }
+    }
+    return NULL;
+}
+
+static bool table_shrink(struct table *self, enum width width)
+{
+    if (!hash_is_sparse(table_count(self), self->mask + 1)) {
+        return false;
+    }
+    table_rebuild(self, width, SIZE_MAX);
+    return true;
+}
+
+static size_t table_memory(const struct table *self, enum width width)
+{
+    return sizeof(*self) + (self->mask + 1) * width +
+           (self->old != NULL ? table_memory(self->old, width) : 0);
+}
+
+/* --- tables with byte keys --- */
+
 struct hash *hash_new(void)
 {
-    static struct hash_slot always_free;
     struct hash *self = MEM_NEW(struct hash);
-    self->slots = &always_free;
-    self->seed = hash_new_seed();
+    self->table = table_empty();
     return self;
 }
 
 void hash_destroy(struct hash **self)
 {
     if (*self != NULL) {
-        hash_destroy(&(*self)->old);
-        if ((*self)->mask != 0) {
-            chore_free((*self)->slots, ((*self)->mask + 1) * sizeof(struct hash_slot));
-        }
+        table_release(&(*self)->table, KEYS);
         MEM_FREE(*self);
     }
 }
@@ -153,193 +347,54 @@ void hash_destroy_all(struct hash **self)
 
 size_t hash_count(const struct hash *self)
 {
-    return self->count + (self->old != NULL ? self->old->count : 0);
-}
-
-static struct hash_slot *hash_find(const struct hash *self, struct span key, uint64_t code)
-{
-    for (size_t i = code & self->mask;; i = (i + 1) & self->mask) {
-        struct hash_slot *slot = &self->slots[i];
-        if (slot->value != NULL && slot->code == code && span_equal(slot->key, key)) {
-            return slot;
-        }
-        if (hash_slot_is_free(slot)) {
-            return NULL;
-        }
-    }
-}
-
-/* Find the slot for a key that is not in the table: a tombstone or a free slot. */
-static struct hash_slot *hash_place(struct hash *self, uint64_t code)
-{
-    size_t i = code & self->mask;
-    while (self->slots[i].value != NULL) {
-        i = (i + 1) & self->mask;
-    }
-    if (hash_slot_is_free(&self->slots[i])) {
-        self->used++;
-    }
-    return &self->slots[i];
-}
-
-/* Empty so many slots of the old table, if there is one. */
-static void hash_move(struct hash *self, size_t slots)
-{
-    for (; self->old != NULL && slots != 0; slots--) {
-        struct hash_slot *slot = &self->old->slots[self->emptied++];
-        if (slot->value != NULL) {
-            *hash_place(self, slot->code) = *slot;
-            *slot = (struct hash_slot){.code = 1};
-            self->count++;
-            self->old->count--;
-        }
-        if (self->old->count == 0) {
-            hash_destroy(&self->old);
-        }
-    }
-}
-
-static void hash_rebuild(struct hash *self, size_t slots)
-{
-    hash_move(self, SIZE_MAX);
-    size_t capacity = hash_capacity_for(self->count);
-    self->old = mem_copy(self, sizeof(*self));
-    self->slots = MEM_NEW_ARRAY(capacity, struct hash_slot);
-    self->mask = capacity - 1;
-    self->count = self->used = self->emptied = 0;
-    hash_move(self, slots);
-}
-
-static inline struct hash_slot *hash_find_anywhere(const struct hash *self, struct span key,
-                                                   uint64_t code)
-{
-    struct hash_slot *slot = hash_find(self, key, code);
-    return slot == NULL && self->old != NULL ? hash_find(self->old, key, code) : slot;
+    return table_count(&self->table);
 }
 
 void *hash_get(const struct hash *self, struct span key)
 {
-    const struct hash_slot *slot = hash_find_anywhere(self, key, hash_bytes(key, self->seed));
+    const struct slot *slot =
+        table_find(&self->table, KEYS, hash_bytes(key, self->table.seed), key);
     return slot != NULL ? slot->value : NULL;
 }
 
 void *hash_put(struct hash *self, struct span key, void *value)
 {
-    INVARIANT(value != NULL);
-    uint64_t code = hash_bytes(key, self->seed);
-    struct hash_slot *slot = hash_find_anywhere(self, key, code);
-    if (slot != NULL) {
-        void *before = slot->value;
-        slot->key = key; /* the old key points into the old value */
-        slot->value = value;
-        return before;
-    }
-    hash_move(self, HASH_SLOTS_PER_PUT);
-    if (hash_is_full(self->used + hash_count(self) - self->count, self->mask + 1)) {
-        hash_rebuild(self, HASH_SLOTS_AT_ONCE);
-    }
-    *hash_place(self, code) = (struct hash_slot){key, code, value};
-    self->count++;
-    return NULL;
+    return table_put(&self->table, KEYS, hash_bytes(key, self->table.seed), key, value);
 }
 
 void *hash_remove(struct hash *self, struct span key)
 {
-    struct hash_slot *slot = hash_find(self, key, hash_bytes(key, self->seed));
-    if (slot == NULL) {
-        return self->old != NULL ? hash_remove(self->old, key) : NULL;
-    }
-    void *before = slot->value;
-    size_t i = (size_t) (slot - self->slots);
-    *slot = (struct hash_slot){.code = 1};
-    self->count--;
-    if (hash_slot_is_free(&self->slots[(i + 1) & self->mask])) {
-        /* The next slot is free, so this tombstone and those right before it are not needed. */
-        while (self->slots[i].value == NULL && self->slots[i].code == 1) {
-            self->slots[i].code = 0;
-            self->used--;
-            i = (i - 1) & self->mask;
-        }
-    }
-    return before;
+    return table_remove(&self->table, KEYS, hash_bytes(key, self->table.seed), key);
 }
 
 void *hash_next(const struct hash *self, size_t *cursor)
 {
-    size_t old_slots = self != NULL && self->old != NULL ? self->old->mask + 1 : 0;
-    while (self != NULL && *cursor <= old_slots + self->mask) {
-        size_t at = (*cursor)++;
-        void *value =
-            at < old_slots ? self->old->slots[at].value : self->slots[at - old_slots].value;
-        if (value != NULL) {
-            return value;
-        }
-    }
-    return NULL;
+    return self != NULL ? table_next(&self->table, KEYS, cursor) : NULL;
 }
 
 bool hash_shrink(struct hash *self)
 {
-    if (!hash_is_sparse(hash_count(self), self->mask + 1)) {
-        return false;
-    }
-    hash_rebuild(self, SIZE_MAX);
-    return true;
+    return table_shrink(&self->table, KEYS);
 }
 
 size_t hash_memory(const struct hash *self)
 {
-    return sizeof(*self) + (self->mask + 1) * sizeof(struct hash_slot) +
-           (self->old != NULL ? hash_memory(self->old) : 0);
+    return table_memory(&self->table, KEYS);
 }
 
-/* --- tables with 64-bit numbers as keys: the same algorithm, with the key in the slot --- */
-
-/* A slot without a value is free (key 0) or a tombstone of a removed entry (key 1). */
-struct hash64_slot {
-    uint64_t key;
-    void *value;
-};
-
-struct hash64 {
-    struct hash64_slot *slots;
-    size_t mask;
-    size_t count;
-    size_t used;
-    uint64_t seed;
-    uint64_t factor;
-    size_t base; /* cursors of hash64_resume below it are from tables that are gone */
-    struct hash64 *old;
-    size_t emptied;
-};
-
-static inline bool hash64_slot_is_free(const struct hash64_slot *slot)
-{
-    return slot->value == NULL && slot->key == 0;
-}
-
-static inline size_t hash64_home(const struct hash64 *self, uint64_t key)
-{
-    return hash_fold(key ^ self->seed, self->factor) & self->mask;
-}
+/* --- tables with 64-bit numbers as keys --- */
 
 struct hash64 *hash64_new(void)
 {
-    static struct hash64_slot always_free;
     struct hash64 *self = MEM_NEW(struct hash64);
-    self->slots = &always_free;
-    self->seed = hash_new_seed();
-    self->factor = hash_new_seed() | UINT64_C(0x8000000000000001);
+    self->table = table_empty();
     return self;
 }
 
 void hash64_destroy(struct hash64 **self)
 {
     if (*self != NULL) {
-        hash64_destroy(&(*self)->old);
-        if ((*self)->mask != 0) {
-            chore_free((*self)->slots, ((*self)->mask + 1) * sizeof(struct hash64_slot));
-        }
+        table_release(&(*self)->table, NUMBERS);
         MEM_FREE(*self);
     }
 }
@@ -354,146 +409,45 @@ void hash64_destroy_all(struct hash64 **self)
 
 size_t hash64_count(const struct hash64 *self)
 {
-    return self->count + (self->old != NULL ? self->old->count : 0);
-}
-
-static inline struct hash64_slot *hash64_find(const struct hash64 *self, uint64_t key)
-{
-    for (size_t i = hash64_home(self, key);; i = (i + 1) & self->mask) {
-        struct hash64_slot *slot = &self->slots[i];
-        if (slot->key == key && slot->value != NULL) {
-            return slot;
-        }
-        if (hash64_slot_is_free(slot)) {
-            return NULL;
-        }
-    }
-}
-
-static struct hash64_slot *hash64_place(struct hash64 *self, uint64_t key)
-{
-    size_t i = hash64_home(self, key);
-    while (self->slots[i].value != NULL) {
-        i = (i + 1) & self->mask;
-    }
-    if (hash64_slot_is_free(&self->slots[i])) {
-        self->used++;
-    }
-    return &self->slots[i];
-}
-
-/* Empty so many slots of the old table, if there is one. */
-static void hash64_move(struct hash64 *self, size_t slots)
-{
-    for (; self->old != NULL && slots != 0; slots--) {
-        struct hash64_slot *slot = &self->old->slots[self->emptied++];
-        if (slot->value != NULL) {
-            *hash64_place(self, slot->key) = *slot;
-            *slot = (struct hash64_slot){.key = 1};
-            self->count++;
-            self->old->count--;
-        }
-        if (self->old->count == 0) {
-            self->base += self->old->mask + 1;
-            hash64_destroy(&self->old);
-        }
-    }
-}
-
-static void hash64_rebuild(struct hash64 *self, size_t slots)
-{
-    hash64_move(self, SIZE_MAX);
-    size_t capacity = hash_capacity_for(self->count);
-    self->old = mem_copy(self, sizeof(*self));
-    self->slots = MEM_NEW_ARRAY(capacity, struct hash64_slot);
-    self->mask = capacity - 1;
-    self->count = self->used = self->emptied = 0;
-    hash64_move(self, slots);
-}
-
-static inline struct hash64_slot *hash64_find_anywhere(const struct hash64 *self, uint64_t key)
-{
-    struct hash64_slot *slot = hash64_find(self, key);
-    return slot == NULL && self->old != NULL ? hash64_find(self->old, key) : slot;
+    return table_count(&self->table);
 }
 
 void *hash64_get(const struct hash64 *self, uint64_t key)
 {
-    const struct hash64_slot *slot = hash64_find_anywhere(self, key);
+    const struct slot *slot = table_find(&self->table, NUMBERS, key, (struct span){0});
     return slot != NULL ? slot->value : NULL;
 }
 
 void *hash64_put(struct hash64 *self, uint64_t key, void *value)
 {
-    INVARIANT(value != NULL);
-    struct hash64_slot *slot = hash64_find_anywhere(self, key);
-    if (slot != NULL) {
-        void *before = slot->value;
-        slot->value = value;
-        return before;
-    }
-    hash64_move(self, HASH_SLOTS_PER_PUT);
-    if (hash_is_full(self->used + hash64_count(self) - self->count, self->mask + 1)) {
-        hash64_rebuild(self, HASH_SLOTS_AT_ONCE);
-    }
-    *hash64_place(self, key) = (struct hash64_slot){key, value};
-    self->count++;
-    return NULL;
+    return table_put(&self->table, NUMBERS, key, (struct span){0}, value);
 }
 
 void *hash64_remove(struct hash64 *self, uint64_t key)
 {
-    struct hash64_slot *slot = hash64_find(self, key);
-    if (slot == NULL) {
-        return self->old != NULL ? hash64_remove(self->old, key) : NULL;
-    }
-    void *before = slot->value;
-    size_t i = (size_t) (slot - self->slots);
-    *slot = (struct hash64_slot){.key = 1};
-    self->count--;
-    if (hash64_slot_is_free(&self->slots[(i + 1) & self->mask])) {
-        while (self->slots[i].value == NULL && self->slots[i].key == 1) {
-            self->slots[i].key = 0;
-            self->used--;
-            i = (i - 1) & self->mask;
-        }
-    }
-    return before;
+    return table_remove(&self->table, NUMBERS, key, (struct span){0});
 }
 
 void *hash64_next(const struct hash64 *self, size_t *cursor)
 {
-    size_t old_slots = self != NULL && self->old != NULL ? self->old->mask + 1 : 0;
-    while (self != NULL && *cursor <= old_slots + self->mask) {
-        size_t at = (*cursor)++;
-        void *value =
-            at < old_slots ? self->old->slots[at].value : self->slots[at - old_slots].value;
-        if (value != NULL) {
-            return value;
-        }
-    }
-    return NULL;
+    return self != NULL ? table_next(&self->table, NUMBERS, cursor) : NULL;
 }
 
 void *hash64_resume(const struct hash64 *self, size_t *cursor)
 {
-    size_t slot = *cursor > self->base ? *cursor - self->base : 0;
+    size_t base = self->table.base;
+    size_t slot = *cursor > base ? *cursor - base : 0;
     void *value = hash64_next(self, &slot);
-    *cursor = self->base + slot;
+    *cursor = base + slot;
     return value;
 }
 
 bool hash64_shrink(struct hash64 *self)
 {
-    if (!hash_is_sparse(hash64_count(self), self->mask + 1)) {
-        return false;
-    }
-    hash64_rebuild(self, SIZE_MAX);
-    return true;
+    return table_shrink(&self->table, NUMBERS);
 }
 
 size_t hash64_memory(const struct hash64 *self)
 {
-    return sizeof(*self) + (self->mask + 1) * sizeof(struct hash64_slot) +
-           (self->old != NULL ? hash64_memory(self->old) : 0);
+    return table_memory(&self->table, NUMBERS);
 }
