@@ -15,25 +15,6 @@
 enum { LOOK_US = 10000, IDLE_CHECK_US = 500000, IDLE_GAP_US = 2000000 };
 enum { IDLE_AWAY_MS = 600 * 1000 }; /* finished jobs wait so long for a node that was stopped */
 
-void consumer_give_back_queue(struct rg_consumer *self)
-{
-    const struct nack_item at_once = {.has_delay = true, .is_unseen = true};
-    while (!list_is_empty(&self->deliveries)) {
-        struct delivery *delivery = LIST_ENTRY(self->deliveries.next, struct delivery, of_queue);
-        struct hot_runs runs = hot_runs_of(&delivery->head);
-        struct hot_range run;
-        LOCAL_BUF(ack);
-        /* records from `limit` on are invalid */
-        while (hot_runs_next(&runs, &run) && run.first < delivery->limit) {
-            acks_append_nack(&ack, &at_once, run.first, min_u64(run.last, delivery->limit - 1));
-        }
-        if (ack.size != 0) {
-            channel_send(&self->channel, RAILGUN__FRAME__BODY_ACK, buf_span(&ack));
-        }
-        delivery_free(delivery);
-    }
-}
-
 void consumer_give_back_walk(struct rg_consumer *self)
 {
     struct hot_runs runs = walk_runs(&self->walk);

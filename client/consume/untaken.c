@@ -24,6 +24,18 @@ uint64_t untaken_count(const struct rg_consumer *self)
     return count;
 }
 
+/* Add the offsets of the queued deliveries to `untaken`, and make these records invalid. */
+static void drop_queued(struct rg_consumer *self, struct ranges *untaken)
+{
+    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
+        struct hot_runs runs = hot_runs_of(&delivery->head);
+        for (struct hot_range run; hot_runs_next(&runs, &run) && run.first < delivery->limit;) {
+            ranges_set(untaken, run.first, min_u64(run.last, delivery->limit - 1), 0);
+        }
+        delivery->limit = 0; /* its credit is granted again when the program gets to it */
+    }
+}
+
 struct ranges *untaken_drop(struct rg_consumer *self)
 {
     struct ranges *untaken = ranges_new();
@@ -40,13 +52,7 @@ struct ranges *untaken_drop(struct rg_consumer *self)
     }
     consumer_skip(self, from, UINT64_MAX - 1);
     self->busy.current.count = 0;
-    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
-        runs = hot_runs_of(&delivery->head);
-        while (hot_runs_next(&runs, &run) && run.first < delivery->limit) {
-            ranges_set(untaken, run.first, min_u64(run.last, delivery->limit - 1), 0);
-        }
-        delivery->limit = 0; /* its credit is granted again when the program gets to it */
-    }
+    drop_queued(self, untaken);
     return untaken;
 }
 
@@ -60,4 +66,14 @@ void untaken_give_back(struct rg_consumer *self, struct ranges *untaken)
     }
     acks_queue_frame(self, &body);
     ranges_destroy(&untaken);
+}
+
+void consumer_give_back_queue(struct rg_consumer *self)
+{
+    struct ranges *untaken = ranges_new();
+    drop_queued(self, untaken);
+    untaken_give_back(self, untaken);
+    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
+        delivery_free(delivery);
+    }
 }
