@@ -30,10 +30,9 @@ struct parking {
     struct list parked; /* requests in order of arrival, and so of deadline */
     uint32_t count;
     struct wheel_timer timer;
-    struct stall stall;
+    struct stall_watch stalls;
     unsigned wary_rounds; /* left after a stall */
     uint64_t awaited;     /* the highest revision of a request in those rounds; otherwise 0 */
-    struct wheel_timer round_timer;
 };
 
 static void parking_free(struct parking *self, struct parked *parked)
@@ -71,21 +70,19 @@ uint64_t parking_revision_of(const struct bus_message *message)
     }
 }
 
-static void parking_on_round(struct wheel_timer *timer, void *ud)
+static void parking_on_stall(void *ud)
 {
     struct parking *self = ud;
-    loop_timer_start(self->logd->loop, timer, ROUND_MS);
-    if (stall_note_awake(&self->stall) >= STALL_MS) {
-        self->wary_rounds = WARY_ROUNDS;
-    } else if (self->wary_rounds != 0 && --self->wary_rounds == 0) {
+    self->wary_rounds = WARY_ROUNDS;
+}
+
+static void parking_on_round(void *ud, bool has_stalled)
+{
+    struct parking *self = ud;
+    if (!has_stalled && self->wary_rounds != 0 && --self->wary_rounds == 0) {
         self->awaited = 0;
         parking_wake(self);
     }
-}
-
-static bool is_wary(const struct parking *self)
-{
-    return self->wary_rounds != 0 || stall_gap_ms(&self->stall) >= STALL_MS;
 }
 
 /* Then requests without a revision wait, too, so that none overtakes. A logd that is stuck knows
@@ -170,9 +167,9 @@ struct parking *parking_new(struct logd *logd)
     self->logd = logd;
     list_init(&self->parked);
     owner_timer(logd->owner, &self->timer, parking_on_timer, self);
-    owner_timer(logd->owner, &self->round_timer, parking_on_round, self);
-    (void) stall_note_awake(&self->stall); /* there were no rounds */
-    loop_timer_start(logd->loop, &self->round_timer, ROUND_MS);
+    self->stalls = (struct stall_watch){logd->loop,       ROUND_MS,         STALL_MS,
+                                        parking_on_stall, parking_on_round, .ud = self};
+    stall_watch_start(&self->stalls, logd->owner);
     owner_on_end(logd->workers, parking_on_end, self);
     return self;
 }
@@ -201,7 +198,8 @@ static void parking_add(struct parking *self, struct bus_link *link, struct bus_
 bool parking_hold(struct parking *self, struct bus_link *link, struct bus_message *message,
                   const struct stream *stream)
 {
-    if (is_wary(self)) {
+    stall_watch_check(&self->stalls);
+    if (self->wary_rounds != 0) {
         self->awaited = max_u64(self->awaited, parking_revision_of(message));
     }
     if (!must_hold(stream, message)) {
