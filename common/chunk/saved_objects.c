@@ -1,5 +1,16 @@
-/* saved_objects: see the header. Owns the list of a stream's objects, and its key. Objects with the
- * same mark may overlap, and a damaged one may be beside the one that replaces it. */
+/* saved_objects: see the header. Owns the list of a stream's objects, and its key.
+ *
+ * Each leader uploads under a *mark* of its own. The stream's state says which mark is valid from
+ * which offset on. Objects with another mark are ignored at these offsets.
+ *
+ * Objects with the same mark may overlap: a joined or rewritten object lies beside its originals
+ * for a day, and a damaged object beside its replacement. Of those that have the wanted offset, the
+ * object that ends first wins, if its head can be read. Otherwise the next one is tried. An object
+ * that the store does not give now wins only if no other one can be read.
+ *
+ * An example: a mark has A with the offsets 1-100, B with 101-200, and C with 1-200. Offset 50 is
+ * read from A, and 150 from B. If A is damaged, C gives the piece 50-200. If the store refuses A
+ * and C is damaged, the piece is 50-100 of A, with the state SAVED_UNAVAILABLE. */
 #include "common/chunk/saved_objects.h"
 
 #include <stdlib.h>
@@ -8,6 +19,7 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"
@@ -122,6 +134,7 @@ static int compare(const void *a, const void *b)
     return order(&((const struct listed *) a)->object, other->mark, other->last);
 }
 
+/* Sort the list, and compute `bytes` and `lowest` of its items. */
 static void sort(struct saved_objects *self)
 {
     self->items = (struct listed *) (void *) self->list.data;
@@ -143,7 +156,8 @@ static void sort(struct saved_objects *self)
     }
 }
 
-/* A repair may have given up the further objects of the last mark. */
+/* Extend uploads->end over objects of the last mark that were stored after the state. In a repaired
+ * stream, such objects may be of a history that was given up, so is_after_state decides. */
 static void add_newer(const struct saved_objects *self, struct saved_uploads *uploads)
 {
     const struct saved_mark *mark = &uploads->marks[uploads->mark_count - 1];
@@ -236,8 +250,8 @@ void saved_piece_close(struct saved_piece *self)
     *self = (struct saved_piece){0};
 }
 
-/* The piece stays closed if the object is damaged, cut off or missing, and gets a problem if the
- * store does not give it now. */
+/* Read the head of the piece's object, and set the piece's state. An object that is damaged or cut
+ * off counts as missing. */
 static int open_object(const struct saved_objects *self, struct saved_piece *piece)
 {
     char name[CHUNK_OBJECT_NAME_BYTES];
@@ -263,6 +277,11 @@ static int open_object(const struct saved_objects *self, struct saved_piece *pie
             chunk_close(&piece->chunk);
         }
     }
+    if (piece->chunk.blocks != 0) {
+        piece->state = SAVED_OPEN;
+    } else if (piece->problem != NULL) {
+        piece->state = SAVED_UNAVAILABLE;
+    }
     return result;
 }
 
@@ -274,16 +293,16 @@ static size_t index_of(const struct saved_objects *self, uint64_t mark, uint64_t
     return at;
 }
 
-/* Look among the objects with this mark for one with this record. One that the store does not give
- * now is only found if no other one has it. If there is none, *ret_next is where the next one
- * begins. */
+/* Find the object with this mark that wins at `offset` (see the top of the file). If there is none,
+ * *ret_piece stays closed, and *ret_next is the offset at which the mark's next object begins. */
 static int find_marked(struct saved_objects *self, const struct saved_mark *mark, uint64_t offset,
                        struct saved_piece *ret_piece, uint64_t *ret_next)
 {
+    INVARIANT(ret_piece->state == SAVED_MISSING && offset >= mark->from);
     int result = 0;
     *ret_next = UINT64_MAX;
     for (size_t i = index_of(self, mark->mark, offset);
-         result == 0 && ret_piece->chunk.blocks == 0 && i < self->count &&
+         result == 0 && ret_piece->state != SAVED_OPEN && i < self->count &&
          self->items[i].object.mark == mark->mark;
          i++) {
         const struct listed *item = &self->items[i];
@@ -298,7 +317,8 @@ static int find_marked(struct saved_objects *self, const struct saved_mark *mark
             continue;
         }
         result = open_object(self, &piece);
-        if (piece.chunk.blocks != 0 || (piece.problem != NULL && ret_piece->end == 0)) {
+        if (piece.state == SAVED_OPEN ||
+            (piece.state == SAVED_UNAVAILABLE && ret_piece->state == SAVED_MISSING)) {
             saved_piece_close(ret_piece);
             *ret_piece = piece;
         } else {
@@ -317,6 +337,7 @@ static size_t mark_of(const struct saved_uploads *uploads, uint64_t offset)
     return at != 0 ? at - 1 : 0;
 }
 
+/* Like saved_find, with the objects that are listed now. */
 static int find_listed(struct saved_objects *self, uint64_t offset, struct saved_piece *ret_piece)
 {
     const struct saved_uploads *uploads = self->uploads;
@@ -331,10 +352,12 @@ static int find_listed(struct saved_objects *self, uint64_t offset, struct saved
                 saved_piece_close(ret_piece);
                 return result;
             }
-            if (ret_piece->end != 0) {
+            if (ret_piece->state != SAVED_MISSING) {
                 ret_piece->end = min_u64(ret_piece->end, end);
+                INVARIANT(offset <= ret_piece->from && ret_piece->from < ret_piece->end);
                 return 0;
             }
+            INVARIANT(next > at);
         }
     }
     return 0;
@@ -356,18 +379,20 @@ int saved_find(struct saved_objects *self, uint64_t offset, struct saved_piece *
 
 struct saved_piece saved_gap(const struct saved_uploads *uploads, uint64_t first, uint64_t end)
 {
+    INVARIANT(uploads->mark_count != 0);
     size_t at = mark_of(uploads, first);
     const struct saved_mark *mark = &uploads->marks[at];
     end = at + 1 < uploads->mark_count ? min_u64(end, mark[1].from) : end;
     struct chunk_object object = {
         .stream = mark->stream, .first = first, .last = end - 1, .mark = max_u64(mark->mark, 1)};
-    return (struct saved_piece){.object = object, .from = first, .end = end, .is_missing = true};
+    return (struct saved_piece){
+        .object = object, .from = first, .end = end, .state = SAVED_MISSING};
 }
 
 int saved_piece_head(const struct saved_piece *self, const struct uuid *id, struct buf *out)
 {
-    return self->chunk.blocks == 0 ? chunk_guess_head(&self->object, id, self->end, out)
-                                   : chunk_copy_head(&self->chunk, id, self->end, out);
+    return self->state != SAVED_OPEN ? chunk_guess_head(&self->object, id, self->end, out)
+                                     : chunk_copy_head(&self->chunk, id, self->end, out);
 }
 
 /* --- the newest records --- */
@@ -464,7 +489,7 @@ int saved_block_read(struct saved_objects *self, uint64_t offset, struct saved_b
     LOCAL_BUF(stored);
     LOCAL_BUF(content);
     int result = saved_find(self, offset, &piece);
-    bool is_found = piece.chunk.blocks != 0 && piece.from == offset &&
+    bool is_found = piece.state == SAVED_OPEN && piece.from == offset &&
                     chunk_find_offset(&piece.chunk, offset, &block);
     result = is_found ? read_blocks(self, &piece, &block, block.bytes, &stored) : result;
     bool is_open =
@@ -476,8 +501,9 @@ int saved_block_read(struct saved_objects *self, uint64_t offset, struct saved_b
     return result;
 }
 
-/* A small block may have a large record in a packed batch. A blank for a kept record comes from a
- * removal that a repair has given up. */
+/* May the batch be copied into the stream's log? Not if it has a large record, which a packed batch
+ * can hide in a small block. Nor if it is a blank for a kept record: that comes from a removal
+ * which a repair has given up. */
 static bool may_copy(const struct chunk_batch *batch, const struct offset_set *removed)
 {
     struct batch_record record = {0};
@@ -504,7 +530,7 @@ int saved_copy_read(const struct saved_objects *self, struct saved_piece *piece,
     struct chunk *chunk = &piece->chunk;
     struct chunk_block block;
     *ret_copy = (struct saved_copy){0};
-    if (chunk->blocks == 0 || from >= piece->end) {
+    if (piece->state != SAVED_OPEN || from >= piece->end) {
         return 0;
     }
     bool copies = find_copied(self, piece, from, &block);

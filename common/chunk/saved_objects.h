@@ -57,14 +57,20 @@ void saved_objects_unlock(struct saved_objects *self, struct span masters,
                           const struct uuid *key_id, const uint8_t *wrapped);
 void saved_objects_close(struct saved_objects **self); /* accepts NULL */
 
+enum saved_state {
+    SAVED_MISSING,     /* the store has no intact object with these records */
+    SAVED_UNAVAILABLE, /* the store lists the object, but does not give it now: see `problem` */
+    SAVED_OPEN,        /* `chunk` has the object's head */
+};
+
 /* Consecutive records in one object. Zeroed is closed. */
 struct saved_piece {
     struct chunk_object object; /* may begin earlier and end later */
     uint64_t from;
     uint64_t end;
-    bool is_missing;    /* the store has no such object */
-    struct chunk chunk; /* its head; closed if the store does not give it now */
-    char *problem;      /* why; else NULL */
+    enum saved_state state;
+    struct chunk chunk; /* closed unless the state is SAVED_OPEN */
+    char *problem;      /* the store's reason for SAVED_UNAVAILABLE; else NULL */
 };
 void saved_piece_close(struct saved_piece *self);
 

@@ -63,7 +63,7 @@ static int add_object(struct repair_entries *self, const struct uuid *id, struct
     int error = 0;
     if (piece.end > at->next_offset) {
         at->ts_us = piece.object.last_ts_us = max_u64(at->ts_us, piece.object.last_ts_us);
-        if (piece.is_missing && piece.object.first < at->next_offset) {
+        if (piece.state == SAVED_MISSING && piece.object.first < at->next_offset) {
             piece.object.first = at->next_offset; /* do not hide records that are here */
         }
         error = saved_piece_head(&piece, id, &head);

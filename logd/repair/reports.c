@@ -364,7 +364,7 @@ static void answer_store(struct logd *logd, const struct question *question)
         const struct saved_piece *piece = &stored->pieces[i].saved;
         uint64_t first =
             offset_set_skip(&stored->removed.chosen, max_u64(piece->from, stored->own_end));
-        if (piece->is_missing && first < piece->end) {
+        if (piece->state == SAVED_MISSING && first < piece->end) {
             pb_append_varint(&ok, REPLICA_REPORT__CORRUPT, first);
             pb_append_varint(&ok, REPLICA_REPORT__CORRUPT, piece->end - 1);
         }

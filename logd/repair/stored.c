@@ -130,7 +130,7 @@ static void find_set(struct stored_stream *self, bool is_found)
     }
     for (size_t i = 0; i < self->count; i++) {
         const struct saved_piece *piece = &self->pieces[i].saved;
-        if (piece->is_missing) {
+        if (piece->state == SAVED_MISSING) {
             saved_set_force(&self->removed, max_u64(piece->from, self->own_end), piece->end);
         }
     }
@@ -460,7 +460,8 @@ static bool has_other_record(const struct stored_stream *self, struct stream *st
     }
     for (size_t i = self->count; i-- > 0;) {
         const struct saved_piece *piece = &self->pieces[i].saved;
-        if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end) {
+        if (piece->state != SAVED_MISSING && piece->end == piece->object.last + 1 &&
+            piece->end <= end) {
             uint64_t ts_us = stored_own_time_us(stream, piece->object.last);
             bool may_be_blank = piece->end <= stream->next_offset &&
                                 (offset_set_has(&self->removed.newest, piece->object.last) ||
