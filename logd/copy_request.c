@@ -42,9 +42,6 @@ static struct answer_error check(const struct stream *stream, const struct copy_
         copied_ids_view(ask->ids).cursor.size > TEXT_BYTES_MAX) {
         return refuse(ERR_BAD_REQUEST, "ancestors and cursor: at most 1 KiB");
     }
-    if ((ask->has_ids || ask->has_ancestors) && !logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE)) {
-        return refuse(ERR_UNSUPPORTED, "message IDs and ancestors need level 5");
-    }
     if (!stream->is_copy) {
         bool watches = info.has_fork && changes == 0 && !ask->begins && ask->epoch == 0;
         return refuse(watches ? 0 : ERR_FENCED, "the stream is no copy, or it was promoted");
@@ -134,7 +131,7 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
     info.source_end = is_source_gone ? info.fork : source_end;
     info.verified = ask->verified != 0 ? ask->verified : info.verified;
     info.warning = ask->has_warning ? ask->warning : info.warning;
-    if (stream->is_copy && ask->has_problem && logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE)) {
+    if (stream->is_copy && ask->has_problem) {
         info.has_orphaned = info.orphaned = ask->orphaned;
     }
     if (!stream->is_copy || info.diverged) {

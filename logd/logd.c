@@ -4,6 +4,7 @@
 #include "common/base/minmax.h"
 #include "common/bus/busy.h"
 #include "common/daemon/long_report.h"
+#include "common/daemon/waiting.h"
 #include "common/run/workers.h"
 #include "common/run/time_slice.h"
 #include "common/store/bdb_room.h"
@@ -115,6 +116,22 @@ static const struct conf_table logd_table = {
 
 /* --- the process --- */
 
+/* Report that logd has started. `problem` says what it still waits for; "": nothing. */
+static void logd_tell_started(struct daemon_context *context, const char *problem)
+{
+    const struct logd_conf *conf = daemon_values(context);
+    daemon_ready(context);
+    daemon_warn(context, problem);
+    waiting_tell(conf->daemon.run_dir, daemon_name(context), problem);
+}
+
+/* The level rises only when a majority of the nodes runs, so a node's start must not wait for it.
+ * The bus stays unbound: requests wait in their senders. */
+static void logd_tell_old_level(void *ud)
+{
+    logd_tell_started(ud, "waiting for the cluster to reach level 6");
+}
+
 static void logd_tell_ready(void *ud)
 {
     int error = bus_bind(daemon_bus(ud));
@@ -122,7 +139,7 @@ static void logd_tell_ready(void *ud)
         daemon_fail(ud, "the bus cannot be bound", err_name(error));
         return;
     }
-    daemon_ready(ud);
+    logd_tell_started(ud, "");
 }
 
 static void logd_tell_not_ready(void *ud, const char *reason)
@@ -199,6 +216,7 @@ static struct logd_options logd_make_options(struct daemon_context *context)
     options.unread_ms = defaults.unread_ms;
     options.on_ready = logd_tell_ready;
     options.on_not_ready = logd_tell_not_ready;
+    options.on_old_level = logd_tell_old_level;
     options.on_problem = logd_tell_problem;
     options.on_drained = logd_tell_drained;
     options.on_fail = logd_tell_fail;

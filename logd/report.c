@@ -73,15 +73,13 @@ struct report {
                WITH_MESSAGE(problems, daemon_problem,                                              \
                             WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__##name), __VA_ARGS__))
 
-/* At least so much of the stream's chunks here is in the object store. Nodes of release 0.4.0 would
- * copy it all. */
+/* Return how many bytes of the stream's local chunks are at least in the object store. */
 static uint64_t uploaded_bytes(const struct stream *stream)
 {
     const struct logd *logd = stream->logd;
     const struct chunk_place *place;
     uint64_t offset = min_u64(stream->shipped.end, stream->next_offset - 1);
-    bool may_leave = !logd->lacks_store && logd_has_level(logd, CLUSTER_LEVEL_AMEND);
-    uint64_t bytes = may_leave ? chunks_local_bytes(logd->chunks, &stream->id) : 0;
+    uint64_t bytes = logd->lacks_store ? 0 : chunks_local_bytes(logd->chunks, &stream->id);
     while (bytes != 0 && (place = chunks_find(logd->chunks, &stream->id, offset)) != NULL) {
         bytes -= min_u64(bytes, place->raw_bytes);
         offset = place->last + 1;

@@ -167,16 +167,21 @@ static bool logd_has_answered_all(struct logd *self)
     return append_open_count(self->append) == undecided;
 }
 
+static void logd_end_drain(struct logd *self)
+{
+    self->drained = true;
+    if (self->options.on_drained != NULL) {
+        self->options.on_drained(self->options.ud);
+    }
+}
+
 static void logd_check_drained(struct logd *self)
 {
     if (self->leaving && !self->draining && handover_has_left(self->handover)) {
         logd_take_no_work(self);
     } else if (self->draining && !self->drained && logd_has_answered_all(self) &&
                journal_queued_bytes(self->journal) == 0) {
-        self->drained = true;
-        if (self->options.on_drained != NULL) {
-            self->options.on_drained(self->options.ud);
-        }
+        logd_end_drain(self);
     }
 }
 
@@ -290,7 +295,7 @@ static void logd_turn_end(void *ud)
 {
     TURN_JOB("writing the journal");
     struct logd *self = ud;
-    if (self->failed || self->journal == NULL) {
+    if (self->failed || self->journal == NULL || !logd_has_level(self, CLUSTER_LEVEL_SIX)) {
         return;
     }
     /* First learn which streams this node no longer leads. If this process has hung, other nodes
@@ -379,7 +384,7 @@ static void logd_on_save_timer(struct wheel_timer *timer, void *ud)
 {
     (void) timer;
     struct logd *self = ud;
-    if (self->failed) {
+    if (self->failed || !logd_has_level(self, CLUSTER_LEVEL_SIX)) {
         return;
     }
     logd_send_now(self);
@@ -570,6 +575,7 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Time spent writing to the journal.");
 }
 
+/* Lock the data directory, and read its small files. */
 static int logd_open_dir(struct logd *self)
 {
     const char *dir = self->options.data_dir;
@@ -598,7 +604,12 @@ static int logd_open_dir(struct logd *self)
         return self->lock_fd;
     }
     small_files_mend(dir);
-    return logd_read_cluster(self);
+    error = logd_read_cluster(self);
+    if (error != 0) {
+        return error;
+    }
+    error = place_read_disk(self);
+    return error != 0 ? error : removed_read(self);
 }
 
 /* Returns the steady time of the newest entry of all streams that are alone; 0: there is none.
@@ -672,31 +683,41 @@ static void logd_forget_streams(struct logd *self)
     ids_cold_pool_release(self->ids);
 }
 
+/* Open the database, and rebuild it from the journal if it turns out to be damaged. */
+static int logd_open_database(struct logd *self)
+{
+    int error = logd_load_state(self);
+    if (error != ERR_CORRUPT) {
+        return error;
+    }
+    database_close(&self->database);
+    logd_forget_streams(self);
+    return logd_load_state(self);
+}
+
 static int logd_open_data(struct logd *self)
 {
-    bool has_clock = false;
     int error = logd_open_dir(self);
-    error = error == 0 ? place_read_disk(self) : error;
-    error = error == 0 ? removed_read(self) : error;
-    if (error == 0) {
-        self->steady = steady_open(self->dir_fd, self->time, &has_clock);
-        error = logd_load_state(self);
+    if (error != 0) {
+        return error;
     }
-    /* the damage was found while reading: opening the database again rebuilds it */
-    if (error == ERR_CORRUPT) {
-        database_close(&self->database);
-        logd_forget_streams(self);
-        error = logd_load_state(self);
+    bool has_clock = false;
+    self->steady = steady_open(self->dir_fd, self->time, &has_clock);
+    error = logd_open_database(self);
+    if (error != 0) {
+        return error;
     }
-    if (error == 0) {
-        error = recovery_run(self);
+    error = recovery_run(self);
+    if (error != 0) {
+        return error;
     }
-    error = error == 0 ? neighbours_open(self->neighbours) : error;
-    if (error == 0) {
-        stopped_begin(self);
-        logd_start_clock(self, has_clock);
+    error = neighbours_open(self->neighbours);
+    if (error != 0) {
+        return error;
     }
-    return error;
+    stopped_begin(self);
+    logd_start_clock(self, has_clock);
+    return 0;
 }
 
 static struct logd *logd_new(const struct logd_options *options)
@@ -803,7 +824,7 @@ int logd_open(const struct logd_options *options, struct logd **ret_logd)
         logd_became_ready(self);
         return 0;
     }
-    if (!uuid_is_nil(&self->cluster)) {
+    if (logd_has_level(self, CLUSTER_LEVEL_SIX) && !uuid_is_nil(&self->cluster)) {
         loop_timer_start(self->loop, &self->ready_timer, options->catalog_wait_ms);
     }
     if (options->on_not_ready != NULL) {
@@ -819,6 +840,10 @@ void logd_bus_closed(struct logd *self)
 
 void logd_drain(struct logd *self)
 {
+    if (!logd_has_level(self, CLUSTER_LEVEL_SIX)) { /* it has taken no work */
+        logd_end_drain(self);
+        return;
+    }
     self->leaving = true;
     handover_leave(self->handover);
     logd_check_drained(self);

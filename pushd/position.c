@@ -14,7 +14,7 @@ uint64_t position_limit(const struct position_trust *self, const Railgun__PushEn
     if (entry->repairs == 0) {
         return restored == POSITION_ANY && self->is_foreign ? from : restored;
     }
-    if (entry->lost_from == 0) { /* repaired below level 4, perhaps long ago */
+    if (entry->lost_from == 0) { /* a repair of format 3 has not noted it, and may be long ago */
         return self->agreed != 0 || self->is_foreign ? min_u64(from, restored) : restored;
     }
     if (self->agreed == entry->repairs) {

@@ -36,9 +36,7 @@ static int ask_page(struct roster *self, uint64_t *after)
     void *answer = NULL;
     size_t size = 0;
     struct push_query_view query = {WITH(revision, self->revision), WITH(after, *after)};
-    /* with a limit, because an older frontd lists groups instead */
-    VIEW_WRITE(&request, list, .kind = RAILGUN__KIND__KIND_GROUP, .limit = 1,
-               .to_serve_view = &query);
+    VIEW_WRITE(&request, list, .kind = RAILGUN__KIND__KIND_GROUP, .to_serve_view = &query);
     int error =
         rg_raw_request(self->client, FRAME__LIST, request.data, request.size, NULL, &answer, &size);
     struct push_page_view page = push_page_view(list_ok_view(span_make(answer, size)).to_serve);

@@ -37,7 +37,7 @@ static void use(struct follow *self, struct span message)
     char *text = mem_text(store.address.data, store.address.size);
     if (settings.cache_key.size == sizeof(cache.key)) {
         memcpy(cache.key, settings.cache_key.data, sizeof(cache.key));
-    } else { /* an older raftd sends no key: do not use a cache that anybody could forge */
+    } else { /* without a key, anybody could forge what the cache has */
         cache.address[0] = '\0';
     }
     serve_set_store(self->serve, text, &credentials, &cache);

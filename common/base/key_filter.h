@@ -12,7 +12,7 @@
 #include "common/base/span.h"
 
 enum { KEY_FILTER_SIZE_MAX = 256 << 10 };
-/* A filter beyond one of these limits is *long*. Releases before level 5 refuse it. In a long one,
+/* A filter beyond one of these limits is *long*. In a long one,
  * the last two limits still hold for the matchers that have `#` before their last word. */
 enum { SHORT_FILTER_SIZE = 1024, SHORT_FILTER_MATCHERS = 16, SHORT_MATCHER_WORDS = 16 };
 /* What the filters of a stream's groups may have together, if each exceeds SHORT_FILTER_SIZE. */

@@ -50,7 +50,7 @@ struct chunk {
     struct uuid key_id; /* nil without encryption */
     bool is_encrypted;
     bool has_blanks; /* it may have some */
-    bool has_packed; /* likewise; only from level 5 on */
+    bool has_packed; /* likewise */
     uint64_t first;  /* offset of the first record */
     uint64_t last;
     uint64_t first_ts_us;

@@ -163,11 +163,9 @@ int recent_put_part(struct buf *object, const struct recent_part *part, const ui
     struct recent_part written;
     put_fields(part, &stored);
     VIEW_WRITE(&content, recent_content, WITH(part, buf_span(&stored)));
-    pb_append_bytes(
-        &content,
-        stream_head_is_new_state(state) ? RECENT_CONTENT__NEW_STATE : RECENT_CONTENT__STATE, state);
+    pb_append_bytes(&content, RECENT_CONTENT__STATE, state);
     buf_append(&content, records);
-    /* Release 0.4.0 expects exactly the fields above in the content. */
+    /* The content has exactly the fields above, as in format 5. */
     VIEW_WRITE(&stored, recent_part, .history = part->state.history);
     int error = content.size > RECENT_CONTENT_BYTES_MAX
                     ? ERR_TOO_LARGE

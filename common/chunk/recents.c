@@ -199,7 +199,7 @@ static bool open_part(struct recents *self, const struct parts *parts, const str
 static struct span open_state(const struct recents *self)
 {
     struct recent_content_view content = recent_content_view(buf_span(&self->content));
-    return content.has_new_state ? content.new_state : content.state;
+    return content.has_new_state ? content.new_state : content.state; /* formats 4 to 6 */
 }
 
 /* By series, then by offset. */

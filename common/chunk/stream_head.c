@@ -31,15 +31,6 @@ void stream_head_copy_name(const struct uuid *cluster, unsigned number,
                     number != 0 ? ".2" : "");
 }
 
-bool stream_head_is_new_state(struct span state)
-{
-    struct state_content_view content = state_content_view(state);
-    struct stream_state_view stream = stream_state_view(content.stream);
-    /* a copy of the catalogue has no log group */
-    return content.has_log_group &&
-           (stream.removed.size != 0 || stream.first_open_index != 0 || stream.has_copy);
-}
-
 int stream_head_write(struct span masters, const struct uuid *key_id, struct span wrapped,
                       struct span state, struct buf *out)
 {
@@ -55,8 +46,7 @@ int stream_head_write(struct span masters, const struct uuid *key_id, struct spa
     chunk_derive_key(key, salt, once);
     VIEW_WRITE(out, stream_head, WITH(key_id, uuid_span(key_id)), WITH(wrapped, wrapped),
                WITH(salt, span_make(salt, sizeof(salt))));
-    size_t begin = pb_begin(out, stream_head_is_new_state(state) ? STREAM_HEAD__NEW_STATE
-                                                                 : STREAM_HEAD__STATE);
+    size_t begin = pb_begin(out, STREAM_HEAD__STATE);
     size_t at = out->size;
     buf_append(out, state);
     error = chunk_encrypt(once, 0, span_make(NULL, 0), out->data + at, state.size, tag);
@@ -86,7 +76,7 @@ int stream_head_read(struct span masters, struct span object, struct buf *out)
     uint8_t once[CHUNK_KEY_BYTES];
     struct stream_head_view head;
     int error = stream_head_view_read(object, &head);
-    head.state = head.has_new_state ? head.new_state : head.state;
+    head.state = head.has_new_state ? head.new_state : head.state; /* formats 4 to 6 */
     if (error != 0 || uuid_from_bytes(head.key_id, &key_id) != 0 ||
         head.wrapped.size != CHUNK_WRAPPED_BYTES || head.salt.size != SALT_BYTES ||
         head.tag.size != TAG_BYTES || head.state.size == 0) {

@@ -22,10 +22,6 @@ enum { STREAM_HEAD_COPIES = 2 };
 void stream_head_copy_name(const struct uuid *cluster, unsigned number,
                            char ret_name[CHUNK_OBJECT_NAME_BYTES]);
 
-/* Would version 0.2.0 misread this StateContent? It would bring removed records back. Heads and
- * recent parts have such a state in another field, so that it refuses them. */
-bool stream_head_is_new_state(struct span state);
-
 /* Append the object. `state` is an encoded StateContent (log.proto). `wrapped` is the key of the
  * stream; `masters`: see key.h. Returns 0, ERR_NO_MEMORY, or ERR_CORRUPT: the master key is another
  * one. */

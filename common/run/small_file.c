@@ -1,5 +1,5 @@
 /* small_file: see the header. Owns nothing. Must never prefer the copy to a file that may be
- * intact: release 0.2.0 and operators change a file without its copy. Must never let a copy be
+ * intact: operators change a file without its copy, and format 3 had none. Must never let a copy be
  * older than its file, so it is written first. */
 #include "common/run/small_file.h"
 
@@ -82,7 +82,7 @@ static bool has_header(const struct kind *kind, bool is_copy)
     return kind->form == MESSAGE || (kind->form == ID && is_copy);
 }
 
-/* Do size and checksum in the header fit what follows? Release 0.2.0 may have appended more. */
+/* Do size and checksum in the header fit what follows? In format 3, more bytes may follow. */
 static bool header_fits(struct span bytes)
 {
     uint32_t size = bytes.size >= HEADER_BYTES ? bytes_get_u32(bytes.data + 2) : 0;

@@ -1,7 +1,7 @@
 /* small_file: the files of a data directory that are replaced as a whole. Each is checked when it
  * is read. Those that cannot be derived have a second file, NAME.copy, which is read if the first
  * one is damaged or missing. small_file.c lists them, and docs/internals/disk-format.md has the
- * format. Release 0.2.0 reads these files, and what it writes is read here. @thread any */
+ * format. Files of format 3 and earlier have no checksum or copy, and are read, too. @thread any */
 #ifndef COMMON_RUN_SMALL_FILE_H
 #define COMMON_RUN_SMALL_FILE_H
 

@@ -21,7 +21,7 @@ struct extent {
     uint64_t records;    /* how many offsets it covers, consecutive from base */
     uint64_t first_ts_us;
     uint64_t last_ts_us;
-    /* The part of own_bytes that extent_uncounted gives. 0 if version 0.1.0 wrote the .idx file. */
+    /* The part of own_bytes that extent_uncounted gives. 0 in an .idx file of format 1 or 2. */
     uint32_t control_bytes;
     bool has_control; /* contains control entries (count 0) */
     /* The extent also has entries after last_index, which are void (common/replica/found.h). So

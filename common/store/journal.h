@@ -226,6 +226,12 @@ void journal_release_before(struct journal *self, uint64_t position);
  * when that is on disk, ERR_READ_ONLY, or an error of the file system. */
 int journal_raise_version(struct journal *self, uint32_t version);
 
+/* The sequence number of the file that has this position. */
+static inline uint64_t journal_file_of(uint64_t position)
+{
+    return position >> 32;
+}
+
 /* The first position that may not be durable. */
 uint64_t journal_durable_upto(const struct journal *self);
 /* The end of what is durable; no later start finds less. It differs from journal_durable_upto while
@@ -242,7 +248,7 @@ bool journal_spares(struct journal *self, uint64_t bytes, uint64_t used);
 bool journal_is_full(const struct journal *self); /* true: data entries are refused */
 /* The disk counts as full unless this many bytes are free in addition to disk_free_min. */
 void journal_keep_free(struct journal *self, uint64_t bytes);
-/* 1, until it is raised. */
+/* The highest version of its files. A new journal begins with the version of level 6. */
 uint32_t journal_version(const struct journal *self);
 /* May a payload of this size be appended? */
 bool journal_takes(const struct journal *self, uint64_t payload_bytes);

@@ -14,6 +14,7 @@
 
 enum {
     JOURNAL_VERSION = 1,
+    JOURNAL_VERSION_NEW = 5,  /* of a new journal: the version of level 6 */
     JOURNAL_VERSION_MAX = 6,  /* only in the header of a file; the layout is the same */
     JOURNAL_ALIGN = 8,        /* frames begin at multiples of this */
     JOURNAL_FRAME_BYTES = 80, /* a frame's header */

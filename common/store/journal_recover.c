@@ -276,8 +276,8 @@ static bool is_spare(const struct recovery *self, const struct recovered *file)
            !before->scan.has_end_mark && before->scan.dirty_end == 0 && !has_lost_its_end(before);
 }
 
-/* Add the newest file that was begun, if it is missing. If a later one has frames, release 0.2.0
- * has continued the journal, and may have released it. */
+/* Add the newest file that was begun, if it is missing. If a later file has frames, the journal
+ * was continued in format 3, which does not note begun files, and the file may be released. */
 static void add_gone(struct recovery *self)
 {
     uint64_t seq = self->journal->begun_seq;
@@ -678,6 +678,8 @@ static int recover_files(struct recovery *self)
         const struct recovered *last = &self->files[self->count - 1];
         self->journal->recovered_upto = journal_position(
             last->header.seq, last->is_unreadable ? last->header.file_bytes : last->scan.end);
+    } else if (journal_version(self->journal) < JOURNAL_VERSION_NEW) {
+        atomic_store(&self->journal->version, JOURNAL_VERSION_NEW);
     }
     return self->journal->read_only ? 0 : take_over(self);
 }

@@ -10,7 +10,6 @@
 #include "common/base/bytes.h"
 #include "common/base/causes.h"
 #include "common/base/str.h"
-#include "common/gateways/kafka_txn.h"
 #include "logd/append/private.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
@@ -97,14 +96,6 @@ uint64_t append_open_count(const struct append *self)
 }
 
 /* --- proposing --- */
-
-/* May it use the reserve of a full disk? A frontd of version 0.3.0 does not say. */
-static bool is_urgent(const struct publish *publish, const struct log_publish_view *ask)
-{
-    return ask->urgent ||
-           (ask->has_expect && bus_link_level(publish->from) < CLUSTER_LEVEL_FIVE &&
-            kafka_txn_is_urgent(stream_name(publish->stream), ask->expect, publish->batch.bytes));
-}
 
 static uint8_t publish_kind(const struct publish *publish)
 {
@@ -649,7 +640,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->chained.lost_from = max_u64(stream->lost_from, stream->spec.restored_end);
     publish->fence_version = stream->fence_version;
     publish->batch = slice_ref(&message->body);
-    publish->is_urgent = is_urgent(publish, &meta.ask);
+    publish->is_urgent = meta.ask.urgent;
     publish->deletes = meta.ask.deletes;
     publish->is_move = meta.ask.moves;
     publish->is_needed = meta.ask.at_quota;

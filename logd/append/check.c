@@ -278,7 +278,7 @@ static bool needs_records(const struct publish *publish)
     const struct stream *stream = publish->stream;
     return stream->spec.table || stream->spec.per_key != 0 || stream->spec.recompress ||
            (stream->ids != NULL && ids_spec(stream->ids)->mode == IDS_REQUIRED) ||
-           publish->expect_bytes.size != 0 || !logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE);
+           publish->expect_bytes.size != 0;
 }
 
 int publish_choose_form(struct publish *publish)

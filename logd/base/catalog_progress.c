@@ -16,12 +16,10 @@ bool logd_catalog_is_leased(const struct logd *self)
 bool logd_catalog_is_complete(const struct logd *self)
 {
     const struct catalog_progress *progress = &self->catalog_progress;
-    /* A frontd of version 0.3.0 counts on the lease when it confirms a queue's new group. */
-    bool has_heard = logd_has_level(self, CLUSTER_LEVEL_FIVE) ? progress->has_read
-                                                              : logd_catalog_is_leased(self);
-    return self->catalog == NULL || (has_heard && !progress->in_snapshot && !progress->went_back &&
-                                     progress->revision >= progress->revision_watched &&
-                                     progress->revision >= progress->revision_heard);
+    return self->catalog == NULL ||
+           (progress->has_read && !progress->in_snapshot && !progress->went_back &&
+            progress->revision >= progress->revision_watched &&
+            progress->revision >= progress->revision_heard);
 }
 
 bool logd_catalog_is_current(const struct logd *self)
@@ -43,10 +41,4 @@ bool logd_catalog_may_have_lost(const struct logd *self, uint64_t log_group)
 {
     return log_group <= self->catalog_progress.lost_log_group ||
            cluster_skipped_has(&self->mode.log_groups, log_group);
-}
-
-bool logd_has_level(const struct logd *self, uint32_t level)
-{
-    return self->catalog == NULL ||
-           journal_version(self->journal) >= cluster_journal_version(level);
 }

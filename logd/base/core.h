@@ -86,6 +86,7 @@ struct logd_options {
      * logd did not run (a fence, the window of message IDs). */
     void (*on_ready)(void *ud);
     void (*on_not_ready)(void *ud, const char *reason);
+    void (*on_old_level)(void *ud); /* on_ready must wait until the catalogue has level 6 */
     void (*on_problem)(void *ud, const char *problem); /* what logd cannot do; "": nothing */
     void (*on_drained)(void *ud);
     void (*on_fail)(void *ud, const char *event, const char *detail);

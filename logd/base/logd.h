@@ -43,8 +43,13 @@ bool logd_catalog_is_stuck(const struct logd *self);
 bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t revision);
 /* May the catalogue lack this stream only because its newest changes were lost? */
 bool logd_catalog_may_have_lost(const struct logd *self, uint64_t log_group);
-/* May entries of this level be written? Then older releases are shut out of the data directory. */
+
+/* May entries of this level be written? Below CLUSTER_LEVEL_SIX, logd only answers health checks
+ * and waits for the catalogue to raise the level. True if logd has no catalogue. */
 bool logd_has_level(const struct logd *self, uint32_t level);
+/* Store the level in the journal, so that releases without it refuse the data directory. Returns
+ * false if that fails, and logd ends. */
+bool logd_raise_level(struct logd *self, uint32_t level);
 
 /* If this turn has taken long, let logd_now read the clocks again. */
 void logd_renew_now(struct logd *self);

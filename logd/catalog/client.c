@@ -45,7 +45,8 @@ struct catalog_client {
     struct bus_link *link; /* NULL: no session */
     uint64_t request;      /* the watch request in flight */
     bool wrong_cluster;
-    uint32_t node; /* the number of this node */
+    bool awaits_level; /* the catalogue is below level 6 */
+    uint32_t node;     /* the number of this node */
     /* the cluster does not know our disk yet: new streams get no replica here */
     bool is_hidden;
     /* streams were skipped because of is_hidden: ask for them again when the disk is known */
@@ -617,7 +618,7 @@ static void catalog_drop_chunks(struct catalog_client *self)
 }
 
 /* A replica also learns of groups from its stream's log, which may be ahead of the snapshot. Those
- * have numbers from `next_group_id` on. It is 0 if raftd is too old to send it. */
+ * have numbers from `next_group_id` on. */
 static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
                                  uint64_t next_group_id)
 {
@@ -648,8 +649,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
         group_index_list(logd->groups, &gone);
         for (size_t at = 0; at + 8 <= gone.size; at += 8) {
             uint64_t group_id = bytes_get_u64(gone.data + at);
-            if (hash64_get(self->named_groups, group_id) == NULL &&
-                (next_group_id == 0 || group_id < next_group_id) &&
+            if (hash64_get(self->named_groups, group_id) == NULL && group_id < next_group_id &&
                 !cluster_skipped_has(&logd->mode.group_ids, group_id) &&
                 !catalog_has_lost(self, group_index_find(logd->groups, group_id))) {
                 catalog_delete_group(self, group_id);
@@ -691,20 +691,28 @@ static void catalog_tell_ready(const struct catalog_client *self)
     }
 }
 
-/* Shut out older releases before anything of a new level is written. Returns false if logd ends. */
-static bool catalog_enforce_level(struct logd *logd)
+/* Ignore the catalogue's changes until its level is at least 6. Returns true if `changes` must be
+ * ignored. When the level arrives, logd asks for a new snapshot, which has all that it ignored. */
+static bool ignores_old_level(struct catalog_client *self, struct span changes, bool is_snapshot)
 {
-    if (logd->mode.level == CLUSTER_LEVEL_OLDEST) {
+    struct logd *logd = self->logd;
+    struct cluster_mode mode;
+    if (!cluster_mode_learn(&mode, changes)) {
+        return self->awaits_level;
+    }
+    bool has_waited = self->awaits_level;
+    self->awaits_level = mode.level < CLUSTER_LEVEL_SIX;
+    self->has_skipped |= self->awaits_level || (has_waited && !is_snapshot);
+    if (self->awaits_level) {
+        wheel_cancel(loop_wheel(logd->loop), &logd->ready_timer);
+        if (!has_waited && !logd->ready && logd->options.on_old_level != NULL) {
+            logd->options.on_old_level(logd->options.ud);
+        }
+    } else if (has_waited && !is_snapshot) {
+        catalog_watch(self);
         return true;
     }
-    bus_require_level(logd->bus, logd->mode.level);
-    handover_look(logd->handover); /* other nodes may have to lead now */
-    int error = journal_raise_version(logd->journal, cluster_journal_version(logd->mode.level));
-    if (error != 0) {
-        logd_fail(logd, "the journal failed",
-                  "its version cannot be raised; repair the disk, then start again");
-    }
-    return error == 0;
+    return self->awaits_level;
 }
 
 /* Remove what groups have acknowledged before they are deleted, or their successors would get it
@@ -729,6 +737,9 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     struct catalog_changes_view head;
     if (catalog_changes_view_read(changes, &head) != 0) {
         log_error("the catalogue's changes cannot be read", "action=\"ignored\"");
+        return;
+    }
+    if (ignores_old_level(self, changes, head.reset)) {
         return;
     }
     if (!head.reset && !head.more && !self->progress->in_snapshot &&
@@ -758,8 +769,12 @@ static void catalog_apply(void *ud, struct span changes, size_t made)
         catalog_begin_snapshot(self);
     }
     bool was_on_hold = logd->mode.is_on_hold;
-    if (cluster_mode_learn(&logd->mode, changes) && !catalog_enforce_level(logd)) {
-        return;
+    if (cluster_mode_learn(&logd->mode, changes)) {
+        bus_require_level(logd->bus, logd->mode.level);
+        handover_look(logd->handover); /* other nodes may have to lead now */
+        if (!logd_raise_level(logd, logd->mode.level)) {
+            return;
+        }
     }
     if (was_on_hold && !logd->mode.is_on_hold) { /* read all streams again: see place_leave */
         self->has_skipped = true;

@@ -37,13 +37,11 @@ static void on_own(void *ud, bool has_revision)
     part_over(self);
 }
 
-/* A frontd of an older release does not know the request. It has the same raftd as this logd. */
 static void on_other(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct confirmation *self = ud;
     bool has_revision =
-        outcome == BUS_OK && (reply->status == ERR_UNSUPPORTED ||
-                              (reply->status == 0 && !log_seen_ok_view(reply->meta).is_outdated));
+        outcome == BUS_OK && reply->status == 0 && !log_seen_ok_view(reply->meta).is_outdated;
     self->others_lag = self->others_lag || !has_revision;
     part_over(self);
 }

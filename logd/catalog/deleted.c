@@ -12,7 +12,7 @@
 #include "logd/stream/body.h"
 
 enum {
-    /* Time for the leader. Replicas of older releases learn of the deletion only from the log. */
+    /* Time for the leader to log the deletion. After that, a replica deletes the stream itself. */
     DELETED_WAIT_MS = 2000,
     DELETED_LOOK_MS = 500,
     FORGET_MAX = 4096, /* streams in one look */
@@ -97,7 +97,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     TURN_JOB("removing deleted streams");
     struct deleted *self = ud;
     struct logd *logd = self->logd;
-    if (logd->failed || logd->draining) {
+    if (logd->failed || logd->draining || !logd_has_level(logd, CLUSTER_LEVEL_SIX)) {
         return;
     }
     HASH64_EACH (const struct waiting, waiting, self->streams) {

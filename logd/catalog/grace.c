@@ -119,9 +119,9 @@ static uint64_t gain_of_first(const struct stream *const *sorted, size_t count)
 /* The link on which to ask; NULL: no stream may end now. */
 static struct bus_link *link_for_ends(const struct grace *self)
 {
-    const struct cluster_mode *mode = &self->logd->mode;
-    return !mode->is_on_hold && mode->level >= CLUSTER_LEVEL_FOUR ? bus_peer_link(self->raftd)
-                                                                  : NULL;
+    const struct logd *logd = self->logd;
+    return logd->catalog_progress.has_read && !logd->mode.is_on_hold ? bus_peer_link(self->raftd)
+                                                                     : NULL;
 }
 
 uint64_t grace_surplus(uint64_t deleted, uint64_t used_bytes, uint64_t limit_bytes)

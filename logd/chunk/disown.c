@@ -104,30 +104,39 @@ static void on_packed(void *ud)
     (void) ud; /* pack_take waits */
 }
 
+/* Store the head of an evicted place again, for its records before `end`. */
+static int move_head_out(struct chunks *self, const struct uuid *stream,
+                         const struct chunk_place *place, uint64_t end)
+{
+    LOCAL_BUF(head);
+    __attribute__((cleanup(chunk_close))) struct chunk chunk = {0};
+    int error = chunks_open_head(self, place, &chunk);
+    if (error != 0) {
+        return error;
+    }
+    error = chunk_copy_part(&chunk, stream, place->first, end, &head);
+    return error != 0 ? error : chunks_add(self, buf_span(&head), 0);
+}
+
 /* Store the place's records before `end` in a file of their own. A start or a repair waits for
- * it, so it may take the reserve. */
+ * this file, so it may take the reserve. */
 static int move_out(struct chunks *self, const struct uuid *stream, const struct chunk_place *place,
                     uint64_t end)
 {
     if (places_is_evicted(place->file)) {
-        LOCAL_BUF(head);
-        struct chunk chunk = {0};
-        int error = chunks_open_head(self, place, &chunk);
-        error = error == 0 ? chunk_copy_part(&chunk, stream, place->first, end, &head) : error;
-        chunk_close(&chunk);
-        return error == 0 ? chunks_add(self, buf_span(&head), 0) : error;
+        return move_head_out(self, stream, place, end);
     }
-    struct slice content = {0};
-    struct chunk_object object;
-    struct pack *pack =
+    __attribute__((cleanup(pack_destroy))) struct pack *pack =
         pack_new(self, stream, &(struct chunk_options){.stream = *stream}, place->first);
     pack_fill(pack, end, UINT64_MAX);
     int error = pack_start(pack, on_packed, NULL);
-    error = error == 0 ? pack_take(pack, &content, &object) : error;
-    error = error == 0 ? chunks_add(self, content.bytes, 0) : error;
-    slice_release(&content);
-    pack_destroy(&pack);
-    return error;
+    if (error != 0) {
+        return error;
+    }
+    __attribute__((cleanup(slice_release))) struct slice content = {0};
+    struct chunk_object object;
+    error = pack_take(pack, &content, &object);
+    return error != 0 ? error : chunks_add(self, content.bytes, 0);
 }
 
 /* --- disowning --- */

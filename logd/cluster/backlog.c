@@ -11,7 +11,7 @@ enum {
     LONG_AGO = 1 << 28, /* in messages, and in bytes: more than a leader ever has under way */
 };
 
-/* Any answer will do. A logd of level 2 says that it does not know the request. */
+/* Note how long the echo has taken. Its outcome does not matter. */
 static void on_echo(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct backlog *self = ud;

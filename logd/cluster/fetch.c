@@ -214,20 +214,15 @@ static int take_ids(struct fetch *self, const struct bus_message *reply)
 {
     struct log_fetch_ok_view ok = log_fetch_ok_view(reply->meta);
     struct ids_pool *pool = self->fetcher->logd->ids;
-    bool is_old = !ok.has_ids; /* an older version sends entries instead of IDs */
-    bool is_last = is_old || ok.last;
-    int error = 0;
-    if (!is_old) {
-        count_bytes(self, reply);
-        error = ids_place_view_read(ok.ids, &self->ids);
-        error = error == 0 ? ids_copy_write(pool, self->log_group, reply->body.bytes) : error;
+    count_bytes(self, reply);
+    int error = ids_place_view_read(ok.ids, &self->ids);
+    error = error == 0 ? ids_copy_write(pool, self->log_group, reply->body.bytes) : error;
+    if (error != 0 || !ok.last) {
+        return error;
     }
-    if (error == 0 && is_last) {
-        self->lacks_ids = false;
-        self->is_last = false; /* there may be new entries */
-        error = ids_copy_save(pool);
-    }
-    return error;
+    self->lacks_ids = false;
+    self->is_last = false; /* there may be new entries */
+    return ids_copy_save(pool);
 }
 
 static void on_ids(void *ud, enum bus_outcome outcome, const struct bus_message *reply)

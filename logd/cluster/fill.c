@@ -89,14 +89,14 @@ int fill_take_heads(const struct fill *self, const struct stream *stream, uint64
         heads = span_make(heads.data + chunk.head.size, heads.size - chunk.head.size);
         chunk_close(&chunk);
     }
-    error = error == 0 && count == 0 ? ERR_BAD_FORMAT : error;
-    error = error == 0 ? chunk_join(parts, count, &file) : error;
-    error = error == 0 ? chunks_add(chunks, buf_span(&file), chunks_reserve(chunks)) : error;
+    if (error == 0) {
+        error = count != 0 ? chunk_join(parts, count, &file) : ERR_BAD_FORMAT;
+    }
     for (size_t i = 0; i < count; i++) {
         buf_release(&parts[i]);
     }
     mem_free(parts);
-    return error;
+    return error != 0 ? error : chunks_add(chunks, buf_span(&file), chunks_reserve(chunks));
 }
 
 /* --- the file --- */

@@ -37,7 +37,6 @@ struct peer {
     unsigned problems;
     uint64_t sync_us; /* as in struct pace */
     bool rests;
-    bool is_old; /* it does not know the request */
 };
 
 struct fitness {
@@ -63,9 +62,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     peer->request = 0;
     if (outcome != BUS_OK) {
         clocks_lose(logd->clocks, peer->node);
-    } else if (reply->status != 0) {
-        peer->is_old = reply->status == ERR_UNKNOWN_FRAME;
-    } else if (log_fitness_ok_view_read(reply->meta, &ok) == 0 &&
+    } else if (reply->status == 0 && log_fitness_ok_view_read(reply->meta, &ok) == 0 &&
                clocks_note(logd->clocks, peer->node, ok.real_us, peer->asked_us,
                            steady_us(logd->steady))) {
         STREAM_EACH (logd, stream) {
@@ -78,7 +75,7 @@ static void peer_tell(struct peer *self)
 {
     const struct fitness *fitness = self->fitness;
     LOCAL_BUF(meta);
-    if (self->link == NULL || self->is_old) {
+    if (self->link == NULL) {
         return;
     }
     logd_cancel_request(self->fitness->logd, &self->request);
@@ -294,7 +291,6 @@ void fitness_on_up(struct fitness *self, struct bus_link *link)
     }
     struct peer *peer = peer_get(self, node);
     peer->link = link;
-    peer->is_old = false;
     peer->since_ms = loop_now_ms(logd->loop);
     peer_tell(peer);
     loop_timer_ensure(logd->loop, &self->timer, TELL_MS);

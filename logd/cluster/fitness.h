@@ -1,7 +1,7 @@
 /* fitness: why a logd should not lead streams now. Each logd tells this to the logds with which it
  * shares streams, at once and then every second; their answers carry their wall clocks
  * (base/clocks.h). handover.h moves streams from a logd with a problem to one with a lesser one.
- * A logd of an older release says nothing, and counts as having no problem. @thread loop */
+ * @thread loop */
 #ifndef LOGD_CLUSTER_FITNESS_H
 #define LOGD_CLUSTER_FITNESS_H
 

@@ -86,8 +86,7 @@ static unsigned against_other(const struct handover *self, uint32_t node)
 uint32_t handover_first_node(void *group_ud)
 {
     const struct stream *stream = group_ud;
-    /* Older releases go by the stream's number, and would hand the stream back. */
-    return stream->logd->mode.level > CLUSTER_LEVEL_OLDEST ? stream->first_node : 0;
+    return stream->first_node;
 }
 
 /* The members in the order in which they should lead. */
@@ -96,7 +95,7 @@ static const struct raft_member *in_order(struct stream *stream, const struct ra
 {
     uint64_t first = stream->log_group;
     for (unsigned at = 0; at < members->count; at++) {
-        if (members->member[at].id.node == handover_first_node(stream)) {
+        if (members->member[at].id.node == stream->first_node) {
             /* The others follow in an order that differs between streams, so that they share the
              * streams of a drained node. */
             unsigned others = members->count - 1;

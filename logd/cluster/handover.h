@@ -6,7 +6,7 @@
  *   for consumers then, so messages that these hold are delivered again;
  * - when the stream moves to other nodes, or a user asks its leader to step down;
  * - when the node that should lead the stream is back, or the catalogue names another one. This is
- *   the first node of its placement. At level 2, the number of the stream decides. */
+ *   the first node of its placement. */
 #ifndef LOGD_CLUSTER_HANDOVER_H
 #define LOGD_CLUSTER_HANDOVER_H
 

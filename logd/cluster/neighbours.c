@@ -160,10 +160,8 @@ static void send_batch(const struct logd *logd, struct bus_link *link, struct bu
     const struct old_copy *old_copy = logd->neighbours->old_copy; /* NULL during recovery */
     struct payload *body = old_copy != NULL ? take_messages(messages) : NULL;
     if (body != NULL) {
-        uint32_t level = journal_version(logd->journal) + 1; /* that the version stands for */
-        if (level > CLUSTER_LEVEL_OLDEST) {
-            pb_append_varint(meta, LOG_RAFT__LEVEL, level);
-        }
+        /* the level that the journal's version stands for */
+        pb_append_varint(meta, LOG_RAFT__LEVEL, journal_version(logd->journal) + 1);
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_RAFT,
                                    .meta = buf_span(meta),
                                    .subject = witness_position(old_copy_witness(old_copy)),
@@ -275,13 +273,7 @@ static void receive_early(struct neighbours *self)
 static bool follow_level(struct logd *logd, struct span meta)
 {
     uint32_t level = (uint32_t) min_u64(log_raft_view(meta).level, CLUSTER_LEVEL_NEWEST);
-    if (level == 0 || cluster_journal_version(level) <= journal_version(logd->journal) ||
-        journal_raise_version(logd->journal, cluster_journal_version(level)) == 0) {
-        return true;
-    }
-    logd_fail(logd, "the journal failed",
-              "its version cannot be raised; repair the disk, then start again");
-    return false;
+    return level == 0 || logd_has_level(logd, level) || logd_raise_level(logd, level);
 }
 
 static bool is_logd(const struct bus_link *link)

@@ -1,6 +1,6 @@
 /* removed: see the header. Owns the two lists. Each line has the number of a log
  * group, the highest incarnation that was removed or stopped, and the highest that began after a
- * removal (0: none). From level 5 on, a line for deleted streams may have a range of numbers. */
+ * removal (0: none). A line for deleted streams may have a range of numbers. */
 #include "logd/cluster/removed.h"
 
 #include "common/base/crc32c.h"
@@ -32,7 +32,6 @@ struct removed {
 struct removed_lists {
     struct hash64 *lines;   /* struct removed by log group */
     struct ranges *deleted; /* the log groups with REMOVED_ALL */
-    uint64_t deleted_lines; /* that the file has for them */
     bool is_unsaved[LIST_KINDS];
 };
 
@@ -91,7 +90,6 @@ static void parse(struct logd *self, enum list_kind kind, struct buf *text)
         uint64_t begun = strtoull(rest, &rest, 10);
         if (kind == REMOVED && upto == REMOVED_ALL) {
             ranges_set(self->removed->deleted, log_group, last, 0);
-            self->removed->deleted_lines++;
         } else {
             struct removed *removed = get_or_make(self, log_group);
             removed->upto[kind] = upto;
@@ -154,12 +152,6 @@ void removed_add(struct logd *self, uint64_t log_group, uint32_t incarnation)
     }
 }
 
-/* Not logd_has_level: the list may be written before the catalogue is watched. */
-static bool may_have_ranges(const struct logd *self)
-{
-    return journal_version(self->journal) >= cluster_journal_version(CLUSTER_LEVEL_FIVE);
-}
-
 /* Is there no stream with this number, which was given out? Then there never will be. */
 static bool is_over(const struct logd *self, uint64_t log_group)
 {
@@ -172,7 +164,7 @@ void removed_join(struct logd *self)
     struct removed_lists *lists = self->removed;
     struct range range;
     struct range next;
-    if (!may_have_ranges(self) || !logd_catalog_is_current(self)) {
+    if (!logd_catalog_is_current(self)) {
         return;
     }
     HASH64_EACH (const struct removed, line, lists->lines) {
@@ -186,10 +178,6 @@ void removed_join(struct logd *self)
         for (uint64_t at = range.last + 1; at < next.first && is_over(self, at); at++) {
             add_deleted(self, at);
         }
-    }
-    if (lists->deleted_lines > ranges_count(lists->deleted)) { /* written at a lower level */
-        lists->is_unsaved[REMOVED] = true;
-        self->has_removed = true;
     }
 }
 
@@ -219,21 +207,14 @@ uint32_t removed_begun(const struct logd *self, uint64_t log_group)
     return removed != NULL ? (uint32_t) removed->begun : 0;
 }
 
-static void put_deleted(struct logd *self, struct buf *text)
+static void put_deleted(const struct logd *self, struct buf *text)
 {
-    struct removed_lists *lists = self->removed;
-    bool has_ranges = may_have_ranges(self);
-    RANGE_EACH (range, lists->deleted) {
-        uint64_t at = range.first;
-        if (has_ranges && at != range.last) {
-            buf_printf(text, "%" PRIu64 "-", at);
-            at = range.last;
+    RANGE_EACH (range, self->removed->deleted) {
+        if (range.first != range.last) {
+            buf_printf(text, "%" PRIu64 "-", range.first);
         }
-        for (; at <= range.last; at++) {
-            buf_printf(text, "%" PRIu64 " %" PRIu32 " 0\n", at, REMOVED_ALL);
-        }
+        buf_printf(text, "%" PRIu64 " %" PRIu32 " 0\n", range.last, REMOVED_ALL);
     }
-    lists->deleted_lines = has_ranges ? ranges_count(lists->deleted) : ranges_total(lists->deleted);
 }
 
 static int save_list(struct logd *self, enum list_kind kind)

@@ -1,5 +1,5 @@
 /* times: see the header. Reads a time only when it is sent, because messages may wait for a
- * session. Version 0.3.0 neither sends nor reads times. */
+ * session. */
 #include "logd/cluster/times.h"
 
 #include "common/wire/neighbours.view.h"

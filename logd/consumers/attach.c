@@ -72,13 +72,12 @@ static uint64_t last_sequence(const struct hosted *hosted)
 }
 
 /* Let the group count what the rules of a new member need. */
-static void begin_counts(struct logd *logd, struct hosted *hosted, const struct member *member)
+static void begin_counts(struct hosted *hosted, const struct member *member)
 {
     if (member_has_rule(member, RULE_DELAYED_ARE_IN_FLIGHT)) {
         group_count_delayed(hosted->group);
     }
-    if (member_has_rule(member, RULE_NUMBERS_DELIVERIES) &&
-        logd_has_level(logd, CLUSTER_LEVEL_FIVE)) {
+    if (member_has_rule(member, RULE_NUMBERS_DELIVERIES)) {
         group_begin_counting(hosted->group);
     }
 }
@@ -93,7 +92,7 @@ static void attach_accept(struct groups *self, struct attach *attach, struct hos
     member->counts_remaining = attach->ask.counts_remaining;
     member->share.is_jetstream = attach->ask.has_strict_deadlines ? attach->ask.strict_deadlines
                                                                   : attach->ask.counts_remaining;
-    begin_counts(stream_logd(self->stream), hosted, member);
+    begin_counts(hosted, member);
     group_member_set_standing(hosted->group, &member->share, attach->ask.priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));
     member->share.is_transactional = attach->ask.transactional && !hosted->is_in_memory;

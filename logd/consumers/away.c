@@ -15,12 +15,6 @@ enum {
     NOTED_RANGES_MAX = 2048, /* further ones are kept only while the members gather */
 };
 
-static bool may_note(const struct hosted *hosted)
-{
-    return !hosted->is_in_memory &&
-           logd_has_level(stream_logd(hosted->groups->stream), CLUSTER_LEVEL_FIVE);
-}
-
 uint64_t groups_history(const struct groups *self)
 {
     return bytes_get_u64(stream_id(self->stream)->bytes + 8) + stream_repairs(self->stream) +
@@ -82,7 +76,7 @@ void away_note(struct member *member)
     struct group *group = member->hosted->group;
     bool is_exclusive = group_replicated(group)->limits.is_exclusive;
     LOCAL_BUF(holder);
-    if (!may_note(member->hosted) || group_holders_are_backed_up(group)) {
+    if (member->hosted->is_in_memory || group_holders_are_backed_up(group)) {
         return;
     }
     member->away.noted = member->token != 0 ? member->token : member->lease;
@@ -154,7 +148,7 @@ void away_set_token(struct member *member, uint32_t return_ms)
         member->token = 0;
     }
     member->away.return_ms = return_ms;
-    while (member->token == 0 && return_ms != 0 && may_note(member->hosted)) {
+    while (member->token == 0 && return_ms != 0 && !member->hosted->is_in_memory) {
         uint64_t token = entropy_u64();
         if (token != 0 && token_find(member->groups, token) == NULL) {
             token_put(member, token);

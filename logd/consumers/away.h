@@ -8,7 +8,7 @@
  *
  * The log lags a little, so a new leader first *gathers* the members: it delivers nothing until all
  * have said what they hold, or a short time is over. Leases have Holders, too, and simply go on.
- * A seek ends all tokens, so that no earlier acknowledgement counts after it. Needs level 5. */
+ * A seek ends all tokens, so that no earlier acknowledgement counts after it. */
 #ifndef LOGD_CONSUMERS_AWAY_H
 #define LOGD_CONSUMERS_AWAY_H
 

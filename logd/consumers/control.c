@@ -92,9 +92,7 @@ static uint64_t rank_of(const struct hosted *hosted)
 uint64_t groups_next_rank(struct groups *self, uint64_t group_id)
 {
     uint64_t pending = producer_txns_highest_rank(self->stream, group_id);
-    return logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_FIVE)
-               ? max_u64(pending, rank_of(groups_find(self, group_id))) + 1
-               : 0;
+    return max_u64(pending, rank_of(groups_find(self, group_id))) + 1;
 }
 
 static int control_move(struct groups *self, struct hosted *hosted, const struct control *control,
@@ -114,9 +112,8 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
     if (has_floor && control->ask.fetcher != 0 && stream_settings(self->stream)->retention != 0) {
         fetches_commit(hosted, control->ask.fetcher, before, &note);
     }
-    /* A Kafka commit may have its offset in the text. Version 0.3.0 would look in the floor. */
-    if (has_floor || (control->ask.keep_ms != 0 &&
-                      logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_FIVE))) {
+    /* A Kafka commit may have its offset in the text. */
+    if (has_floor || control->ask.keep_ms != 0) {
         struct group_numbers numbers = group_numbers(hosted->group);
         pb_append_varint(&note, GROUP_NOTE__SETTLED,
                          numbers.floor - group_replicated(hosted->group)->gap_records);

@@ -1,6 +1,21 @@
-/* groups_copied: proposes the positions that a mirror has read at its source. A state that the
- * group has already takes no log entry. A restore brings dead letters in the same way. Must never
- * move a group that is neither a copied one nor in a stream that is being restored. */
+/* groups_copied: proposes the positions of groups that a mirror has read at its source. A restore
+ * brings dead letters in the same way. Must never move a group that is neither a copied one nor in
+ * a stream that is being restored.
+ *
+ * A position arrives as an encoded GroupState. Each CopiedGroup carries a piece of it:
+ * - A *part* is the bytes from `at` on. If `more` is set, the group only collects them in
+ *   `incoming`. The last part joins all parts, and replaces the group's state in one step.
+ * - A *patch* arrives in parts, too, but describes only the offsets in its `windows`. The group
+ *   keeps what it knows about other offsets, so it must have a copied state already.
+ * - The *sum* is a hash of the whole state, and is the same in all its parts. The group keeps the
+ *   last sum in `copied_sum`. So a repeated part takes no log entry, and parts of two states are
+ *   never joined.
+ *
+ * An example: a state with the sum 7 comes as {at 0, more}, {at 500, more} and {at 1000}. If the
+ * second part comes twice, its repeat is ignored. If the second part is lost, the third gets
+ * ERR_DIFFERS, and the copier begins again at 0.
+ *
+ * This file checks parts on the leader. logd/group/copied.c applies them on every replica. */
 
 #include "logd/consumers/body.h"
 #include "logd/consumers/dead_move.h"
@@ -9,7 +24,8 @@
 
 enum { STATE_BYTES_MAX = 1 << 30, NAME_SHOWN_MAX = 255 };
 
-/* Write the CopiedGroup for the log, from the one that another cluster has sent. */
+/* Translate the CopiedGroup that another cluster has sent into one for the log. The dead-letter
+ * streams get their log groups here, and the source's clocks become differences from ours. */
 static void part_from_state(struct groups *self, struct span state, uint64_t age_ms,
                             struct buf *out)
 {
@@ -50,7 +66,8 @@ static int part_from_floor(struct groups *self, const struct source_group_view *
     return error;
 }
 
-/* A group may start or seek beyond the end, but no message there can be pending. */
+/* Does the state have a pending message at offset `end` or later? A group may start or seek beyond
+ * the stream's end, but no message there can be pending. */
 static bool has_pending_from(const struct group_state *state, uint64_t end)
 {
     struct range acked;
@@ -58,7 +75,8 @@ static bool has_pending_from(const struct group_state *state, uint64_t end)
            (!ranges_find(state->acked, end, &acked) || acked.last < state->delivered);
 }
 
-/* A patch alone does not tell that. */
+/* Would a message at offset `end` or later be pending after the patch whose last part is `part`?
+ * The patch alone does not tell, so this applies it to a copy of the state. */
 static bool patch_leaves_pending(const struct group_state *state, struct span part, uint64_t end)
 {
     struct group_state trial;
@@ -73,18 +91,20 @@ static bool patch_leaves_pending(const struct group_state *state, struct span pa
     return has_pending;
 }
 
-/* Returns 0 if the group needs this part, 1 if it has it, or an error. */
+/* Has the group applied this part already? */
+static bool has_part(const struct group_state *state, const struct copied_group_view *part)
+{
+    bool is_complete = state->incoming.size == 0;
+    return part->sum == state->copied_sum && (is_complete || part->at < state->incoming.size);
+}
+
+/* Check a part that the group lacks. Returns 0; ERR_DIFFERS if it does not continue what the group
+ * has; or ERR_BAD_REQUEST if it is malformed, or the whole state is ahead of the stream. */
 static int part_check(const struct groups *self, const struct group_state *state, struct span bytes)
 {
     struct copied_group_view part = copied_group_view(bytes);
     struct group_state whole;
-    if (part.sum == state->copied_sum &&
-        (state->incoming.size == 0 || part.at < state->incoming.size)) {
-        return 1;
-    }
-    if (part.is_patch && !logd_has_level(self->stream->logd, CLUSTER_LEVEL_FIVE)) {
-        return ERR_UNSUPPORTED;
-    }
+    INVARIANT(!has_part(state, &part));
     if (!group_copied_follows(state, &part) || (part.is_patch && state->copied_sum == 0)) {
         return ERR_DIFFERS;
     }
@@ -104,6 +124,7 @@ static int part_check(const struct groups *self, const struct group_state *state
     return is_ahead ? ERR_BAD_REQUEST : 0;
 }
 
+/* Propose one group's part, unless the group has it. *index gets the index of the entry. */
 static int copy_group(struct groups *self, const struct known_group *group,
                       const struct source_group_view *source, uint64_t age_ms, uint64_t *index)
 {
@@ -111,6 +132,7 @@ static int copy_group(struct groups *self, const struct known_group *group,
     struct group_state unused = {.id = group->id, .name = (char[]){""}};
     LOCAL_BUF(part);
     int error = 0;
+    INVARIANT(groups_is_copied(self, group->spec) || self->stream->is_restoring);
     if (hosted != NULL && groups_is_changing(self, hosted)) {
         return ERR_AGAIN;
     }
@@ -121,12 +143,14 @@ static int copy_group(struct groups *self, const struct known_group *group,
     } else {
         return 0;
     }
-    if (error == 0) {
-        error = part_check(self, hosted != NULL ? group_replicated(hosted->group) : &unused,
-                           buf_span(&part));
+    const struct group_state *state = hosted != NULL ? group_replicated(hosted->group) : &unused;
+    struct copied_group_view fields = copied_group_view(buf_span(&part));
+    if (error != 0 || has_part(state, &fields)) {
+        return error;
     }
+    error = part_check(self, state, buf_span(&part));
     if (error != 0) {
-        return error < 0 ? error : 0;
+        return error;
     }
     buf_reset(&self->meta);
     VIEW_WRITE(&self->meta, entry_group, .group_id = group->id, .name = group->name,

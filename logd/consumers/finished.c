@@ -33,8 +33,7 @@ static bool is_on(const struct groups *self)
 {
     const struct stream *stream = self->stream;
     return stream->spec.retention != 0 && stream_leads(stream) && stream->replica != NULL &&
-           (stream->spec.remove_acked ||
-            (bypassed_blocks_retention(self) && logd_has_level(stream->logd, CLUSTER_LEVEL_FOUR)));
+           (stream->spec.remove_acked || bypassed_blocks_retention(self));
 }
 
 void finished_note_acks(struct groups *self, struct hosted *hosted, struct span of_group)

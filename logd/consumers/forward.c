@@ -163,8 +163,7 @@ static int forward_check(const struct stream *stream, struct span stream_id)
     if (logd->draining || !stream_leads(stream)) {
         return ERR_NOT_LEADER;
     }
-    return !logd_has_level(logd, CLUSTER_LEVEL_GROUPS) || logd_lacks_change(stream) ? ERR_OVERLOADED
-                                                                                    : 0;
+    return logd_lacks_change(stream) ? ERR_OVERLOADED : 0;
 }
 
 static void flight_store(struct flight *self, struct stream *stream, struct span meta,

@@ -36,7 +36,7 @@ void groups_seek_back(struct groups *self);
 int groups_check_position(struct groups *self, struct span position, uint64_t *ret_floor,
                           const char **ret_detail);
 /* As in Kafka, the commit that has arrived last counts, even if an earlier one's transaction ends
- * later. Returns the rank of a commit that arrives now; 0 below level 5. */
+ * later. Returns the rank of a commit that arrives now. */
 uint64_t groups_next_rank(struct groups *self, uint64_t group_id);
 /* Move the group unless a higher rank has done so, and propose that. Errors as in
  * stream_propose_control. A new group needs an entry first: then it returns ERR_AGAIN, and sets

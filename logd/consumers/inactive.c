@@ -270,9 +270,6 @@ static uint64_t mark(struct groups *self, struct idle *idle, uint64_t ttl_ms, bo
     if (idle->wanted_us != 0 || ttl_ms <= GROUPS_RETURN_MS) {
         return UINT64_MAX;
     }
-    if (!logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_FIVE)) {
-        return now_ms + GROUPS_RETURN_MS;
-    }
     if (!must_hurry && llabs((int64_t) now_ms - idle->since_ms) < MARK_MS) {
         return now_ms + MARK_MS;
     }

@@ -2,7 +2,7 @@
  * accepts no members meanwhile, and repeats the request until there is an answer. The group ends
  * when the catalogue reports its deletion. No group is idle while its stream is on hold.
  *
- * The leader counts the time. From level 5 on, it also logs since when a group is idle, and takes
+ * The leader counts the time. It also logs since when a group is idle, and takes
  * that back when the group is used. The next leader continues from this mark. Without one it begins
  * again, so the group ends late rather than early. */
 #ifndef LOGD_CONSUMERS_INACTIVE_H

@@ -79,7 +79,7 @@ bool lease_begin(struct member *member, const struct bus_message *message)
     uint8_t lease[LEASE_SIZE];
     if (hosted == NULL || hosted->is_in_memory || ranges_total(member->share.held) == 0) {
         buf_reset(&self->meta);
-        pb_append_varint(&self->meta, CANCEL_OK__LEASE_MS, 0); /* an older logd says nothing */
+        pb_append_varint(&self->meta, CANCEL_OK__LEASE_MS, 0); /* no lease has begun */
         groups_answer(self, message->ticket, message->type, &self->meta);
         return false;
     }

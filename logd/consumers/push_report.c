@@ -37,7 +37,7 @@ void push_report_take(struct group *group, struct span message)
     LOCAL_BUF(report);
     VIEW_WRITE(&report, push_report, WITH(failing, told.failing), WITH(error, last->error),
                WITH(error_us, last->error_us), WITH(answer, last->answer),
-               /* a late report of a former pushd, or one of version 0.2.0, knows less */
+               /* a late report of a former pushd knows less */
                WITH(agreed, (uint32_t) max_u64(old.agreed, told.agreed)),
                WITH(foreign, old.foreign || told.foreign));
     store(group, buf_span(&report), accepted_gap(group));

@@ -1,5 +1,5 @@
 /* queue: what the group `queue` of a stream with StreamSpec.queue has beyond its rules
- * (logd/group/rules.h). Needs level 6.
+ * (logd/group/rules.h).
  *
  * queue.c          its members and counts, and what an earlier leader may have delivered
  * queue_limits.c   drops the head while it is too old, or while too many messages wait

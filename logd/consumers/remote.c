@@ -15,7 +15,6 @@
 enum {
     TIMEOUT_MS = 10000,
     HOPS_MAX = 2, /* nodes that pass a request on, one after the other */
-    LEVEL_PASS = 4,
 };
 
 static const char PEER[] = "logd-0";
@@ -209,8 +208,7 @@ static struct bus_link *choose_via(const struct question *question,
     uint64_t count = 0;
     WALK_EACH (struct bus_link, link, bus_link_next, question->table->logd->bus) {
         uint32_t node = bus_link_node(link);
-        if (node == 0 || node == question->from || bus_link_level(link) < LEVEL_PASS ||
-            strcmp(bus_link_name(link), PEER) != 0) {
+        if (node == 0 || node == question->from || strcmp(bus_link_name(link), PEER) != 0) {
             continue;
         }
         if (node == stream->via) {

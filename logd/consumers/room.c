@@ -9,8 +9,8 @@
  * - it has no native consumer, no unfinished message and no dead letter, and is not paused;
  * - the retention of its stream does not depend on groups.
  *
- * Version 0.3.0 has promised to keep its offsets while there is room. For these, the retention
- * begins at level 5. */
+ * A position of format 4 or earlier has no time of use. Its retention begins when a gateway first
+ * reports on the group. */
 
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/body.h"
@@ -101,13 +101,13 @@ bool groups_hear_gateway(struct groups *self, const struct log_group_control_vie
         }
         return true;
     }
-    if (note.used_us == 0 && logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_FIVE)) {
+    if (note.used_us == 0) {
         note.used_us = now_us;
         set_note(self, hosted, &note);
     }
-    bool is_over = told->kafka == RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO ||
-                   (note.used_us != 0 && note.used_us + keep_us <= now_us &&
-                    !was_set_up(group_replicated(hosted->group)));
+    bool is_over =
+        told->kafka == RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO ||
+        (note.used_us + keep_us <= now_us && !was_set_up(group_replicated(hosted->group)));
     return !is_over || note.kept_until_us > now_us ||
            !is_only_position(self, hosted, note.has_settled ? note.settled : UINT64_MAX) ||
            inactive_expire(self, told->group_id);

@@ -302,37 +302,6 @@ static int answer_ids(struct stream *stream, const struct read_state_view *ask, 
     return error;
 }
 
-/* An earlier release would drop these settings in silence. Its copy would lack the timers, and take
- * the messages that a group has passed over for finished ones. It may still copy the records. */
-static bool is_too_new(const struct groups *self, const struct read_state_view *ask)
-{
-    const struct stream *stream = self->stream;
-    if (ask->takes_jobs || ask->has_ids) {
-        return false;
-    }
-    if (ask->head_only) { /* only copiers send `known` */
-        return stream->spec.is_timers && ask->has_known;
-    }
-    bool has_any = stream->spec.is_timers ||
-                   stream_spec_view(entry_config_view(buf_span(&stream->config)).spec).timers;
-    struct known_group *all = groups_known(self);
-    for (const struct known_group *group = all; group->id != 0; group++) {
-        struct group_spec_view spec = group_spec_view(group->spec);
-        has_any |= spec.priorities || spec.rate != 0;
-    }
-    mem_free(all);
-    return has_any;
-}
-
-/* The same for routing. A queue gets no copy at all: that could never become a queue. */
-static bool would_lose_routes(const struct stream *stream, const struct read_state_view *ask)
-{
-    struct stream_spec_view spec =
-        stream_spec_view(entry_config_view(buf_span(&stream->config)).spec);
-    return !ask->takes_queues && !ask->has_ids &&
-           (ask->head_only ? spec.queue && ask->has_known : spec.queue || spec.bindings.size != 0);
-}
-
 void groups_handle_read_state(const struct request *request)
 {
     struct groups *self = request->groups;
@@ -347,12 +316,9 @@ void groups_handle_read_state(const struct request *request)
             &(struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)});
         return;
     }
-    if (would_lose_routes(stream, ask)) {
-        groups_refuse(self, ticket, ERR_UNSUPPORTED, MIRROR_NEEDS_QUEUES);
-        return;
-    }
-    if (is_too_new(self, ask)) {
-        groups_refuse(self, ticket, ERR_UNSUPPORTED, MIRROR_NEEDS_JOBS);
+    if (!ask->takes_jobs && !ask->has_ids) { /* its copy would lack timers and queues */
+        groups_refuse(self, ticket, ERR_UNSUPPORTED,
+                      "the site of the copy needs version 0.5.0 or later: upgrade it");
         return;
     }
     /* Only the catalogue has the groups that nobody has used. */

@@ -6,7 +6,7 @@
 #include "common/wire/client.view.h"
 #include "logd/group/group.h"
 
-/* Number the deliveries from now on (tally.h). It needs a member, and level 5. */
+/* Number the deliveries from now on (tally.h). The group must have a member. */
 void group_begin_counting(struct group *self);
 /* The number that the next delivery gets; 0: the group does not count. */
 uint64_t group_next_sequence(const struct group *self);

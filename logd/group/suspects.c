@@ -246,7 +246,8 @@ struct group_member *suspects_choose(struct group *self, struct range run, bool 
 
 /* --- deliveries --- */
 
-/* The libraries of version 0.3.0 announce a message only if no other one waits behind it. */
+/* Must the member get this page one message at a time? A member without an identity announces a
+ * message only if no other message waits behind it. */
 static bool is_step(const struct group_page *page)
 {
     const struct group_member *member = page->member;

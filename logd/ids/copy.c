@@ -245,21 +245,33 @@ int ids_copy_drop(struct ids_pool *pool, uint64_t log_group)
     return check(pool, error);
 }
 
+/* Replace the stream's runs in the database by the copied ones, in one transaction. */
+static int replace_runs(struct ids *ids)
+{
+    struct ids_pool *pool = ids->pool;
+    __attribute__((cleanup(bdb_abort))) struct bdb_txn *txn = NULL;
+    int error = bdb_begin(pool->bdb, &txn);
+    if (error != 0) {
+        return error;
+    }
+    LIST_EACH (const struct ids_run, run, &ids->runs, link) {
+        error = head_write(pool, txn, ids->of.log_group, run, IDS_RUN_DELETING);
+        if (error != 0) {
+            return error;
+        }
+    }
+    error = copied_write(pool, txn, ids->of.log_group, IDS_RUN_COMPLETE);
+    return error != 0 ? error : bdb_commit(&txn);
+}
+
 int ids_copy_take(struct ids *ids)
 {
     struct ids_pool *pool = ids->pool;
     uint64_t log_group = ids->of.log_group;
-    struct bdb_txn *txn = NULL;
     if (copied_find(pool, log_group) == NULL) {
         return 0;
     }
-    int error = bdb_begin(pool->bdb, &txn);
-    LIST_EACH (const struct ids_run, run, &ids->runs, link) {
-        error = error == 0 ? head_write(pool, txn, log_group, run, IDS_RUN_DELETING) : error;
-    }
-    error = error == 0 ? copied_write(pool, txn, log_group, IDS_RUN_COMPLETE) : error;
-    error = error == 0 ? bdb_commit(&txn) : error;
-    bdb_abort(&txn);
+    int error = replace_runs(ids);
     if (error != 0) {
         return check(pool, error);
     }

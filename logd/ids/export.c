@@ -119,7 +119,7 @@ static int look_at_all(struct selection *self)
     int error = 0;
     LIST_EACH (const struct ids_run, run, &self->ids->runs, link) {
         const struct ids_step *steps = run->steps;
-        /* Version 0.3.0 has not noted the lowest offset, but its runs follow each other. */
+        /* Runs of format 4 or earlier lack their lowest offset, but follow each other. */
         bounds = (struct ids_bounds){.lowest = steps[0].offset != 0 || self->ids->spec.refresh
                                                    ? steps[0].offset
                                                    : bounds.highest,

@@ -158,9 +158,8 @@ const struct uuid *ids_salt(const struct ids *self)
 
 bool ids_hashes_records(const struct ids *self)
 {
-    /* Version 0.5.0 keeps no IDs for IDS_AUTO. Recovery knows the level only from the journal. */
-    return self->spec.mode == IDS_AUTO || journal_version(self->pool->logd->journal) >=
-                                              cluster_journal_version(CLUSTER_LEVEL_SEVEN);
+    /* Version 0.5.0 keeps no IDs for IDS_AUTO. */
+    return self->spec.mode == IDS_AUTO || logd_has_level(self->pool->logd, CLUSTER_LEVEL_SEVEN);
 }
 
 struct ids_hot *ids_hot(struct ids *self)

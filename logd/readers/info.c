@@ -233,34 +233,6 @@ static void info_put_count(struct buf *item, struct logd *logd,
     }
 }
 
-/* Write what the namespaces use, for frontds of older releases. One pass over the streams is
- * enough for all of them. Streams that can still be undeleted count, too. */
-static void info_put_used(struct buf *meta, const struct logd *logd, struct view_list namespaces)
-{
-    struct quota_view *all = MEM_NEW_ARRAY(namespaces.count, struct quota_view);
-    struct span name;
-    struct hash *by_namespace = hash_new();
-    for (size_t i = 0; view_next_bytes(&namespaces, &name); i++) {
-        (void) hash_put(by_namespace, name, &all[i]); /* no namespace comes twice */
-    }
-    STREAM_EACH (logd, stream) {
-        struct quota_view *used = hash_get(by_namespace, name_path_namespace(stream_path(stream)));
-        if (used != NULL && !stream_is_deleted(stream) && stream_leads(stream)) {
-            used->streams++;
-            used->groups +=
-                stream->groups != NULL ? stream->logd->listeners->groups_count(stream->groups) : 0;
-            used->bytes += size_for_quota(stream);
-        }
-    }
-    for (size_t i = 0; i < namespaces.count; i++) {
-        VIEW_WRITE(meta, log_used,
-                   WITH_MESSAGE(namespaces, quota, WITH(streams, all[i].streams),
-                                WITH(bytes, all[i].bytes), WITH(groups, all[i].groups)));
-    }
-    hash_destroy(&by_namespace);
-    mem_free(all);
-}
-
 void info_answer_counts(const struct request *request)
 {
     struct logd *logd = request->logd;
@@ -274,9 +246,6 @@ void info_answer_counts(const struct request *request)
         size_t item = pb_begin(meta, LIST_OK__ITEMS);
         info_put_count(meta, logd, &question);
         pb_end(meta, item);
-    }
-    if (counts->namespaces.count != 0) {
-        info_put_used(meta, logd, counts->namespaces);
     }
     answer_ok(logd, request->message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, buf_span(meta),
               NULL);

@@ -143,8 +143,8 @@ static int propose(struct remove_request *self, struct stream *stream, struct an
     if (stream_is_gone(stream) || stream->logd->draining) {
         return stream_is_gone(stream) ? ERR_STREAM_DELETED : stream_leave_error(stream);
     }
-    if (stream->next_offset < self->after || !logd_has_level(stream->logd, CLUSTER_LEVEL_FOUR)) {
-        return ERR_AGAIN; /* frontd may have heard of the level first */
+    if (stream->next_offset < self->after) {
+        return ERR_AGAIN;
     }
     if ((!is_by_key || self->keep != 0) && table_is_too_large(stream)) {
         return ERR_QUOTA; /* by key, the oldest go first, so no displaced record can return */

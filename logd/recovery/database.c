@@ -203,6 +203,27 @@ static int database_decode_mark(struct stream *stream, struct span value)
     return error;
 }
 
+/* Read the parts of a StreamState that other modules own. Returns false if a part is damaged. */
+static bool decode_parts(struct stream *stream, struct stream_state_view *state, struct span value)
+{
+    if (outbox_read(&stream->outbox, value) != 0 || received_read(&stream->received, value) != 0) {
+        return false;
+    }
+    for (struct span item; view_next_bytes(&state->clock, &item);) {
+        if (database_decode_mark(stream, item) != 0) {
+            return false;
+        }
+    }
+    for (struct span item; view_next_bytes(&state->producers, &item);) {
+        stream->origins = stream->origins != NULL ? stream->origins : origins_new();
+        if (origins_read(stream->origins, item) != 0) {
+            return false;
+        }
+    }
+    return shipped_read(&stream->shipped, state->shipped) == 0 &&
+           removal_load(stream, state) == 0 && producer_txns_load(stream, state) == 0;
+}
+
 int database_decode_stream(struct stream *stream, struct span value)
 {
     timeline_release(&stream->timeline);
@@ -218,23 +239,12 @@ int database_decode_stream(struct stream *stream, struct span value)
     stream->state_index = state.has_state_index ? state.state_index : stream->state_index;
     stream_load_clock(stream, &state);
     copy_load(stream, state.copy);
-    error = error == 0 ? outbox_read(&stream->outbox, value) : error;
-    error = error == 0 ? received_read(&stream->received, value) : error;
-    for (struct span item; error == 0 && view_next_bytes(&state.clock, &item);) {
-        error = database_decode_mark(stream, item);
-    }
-    for (struct span item; error == 0 && view_next_bytes(&state.producers, &item);) {
-        stream->origins = stream->origins != NULL ? stream->origins : origins_new();
-        error = origins_read(stream->origins, item);
-    }
-    error = error == 0 ? shipped_read(&stream->shipped, state.shipped) : error;
     stream->frozen_index = state.frozen_index;
-    error = error == 0 ? removal_load(stream, &state) : error;
-    error = error == 0 ? producer_txns_load(stream, &state) : error;
     if (state.has_last_id) {
         buf_set(&stream->last_id, state.last_id);
     }
-    if (error != 0 || stream->first_offset == 0 || stream->next_offset < stream->first_offset) {
+    if (error != 0 || !decode_parts(stream, &state, value) || stream->first_offset == 0 ||
+        stream->next_offset < stream->first_offset) {
         return ERR_BAD_FORMAT;
     }
     stream->applied_index = stream->applied_saved;

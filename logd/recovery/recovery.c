@@ -88,12 +88,12 @@ static void recovery_on_corrupt(void *ud, uint64_t position, uint64_t bytes,
                                 const struct journal_entry *known)
 {
     struct recovery *self = ud;
-    log_error("the journal is damaged",
-              "file=\"%s/%010" PRIu64 ".jnl\" position=%" PRIx64 " bytes=%" PRIu64
-              " log_group=%" PRIu64
-              " action=\"its records are copied from other replicas; else reads return CORRUPT\""
-              " remedy=\"adminctl cluster status says if something is lost\"",
-              self->dir, position >> 32, position, bytes, known != NULL ? known->group : 0);
+    log_error(
+        "the journal is damaged",
+        "file=\"%s/%010" PRIu64 ".jnl\" position=%" PRIx64 " bytes=%" PRIu64 " log_group=%" PRIu64
+        " action=\"its records are copied from other replicas; else reads return CORRUPT\""
+        " remedy=\"adminctl cluster status says if something is lost\"",
+        self->dir, journal_file_of(position), position, bytes, known != NULL ? known->group : 0);
     founds_note_damage(self->founds, known);
     if (known == NULL) {
         self->unknown = mem_resize(self->unknown, self->unknown_count + 1, sizeof(*self->unknown));
@@ -244,7 +244,7 @@ static bool has_older_chunk(const struct stream *stream, uint64_t offset, uint64
            place->last_ts_us < ts_us;
 }
 
-/* Chunks that a repair has given up may have stayed: under release 0.4.0, or in a file that could
+/* Chunks that a repair has given up may have stayed: in data of format 5, or in a file that could
  * not be read then. Their times reveal them. They go only where the journal has all records. */
 static int recovery_disown_older(const struct stream *stream)
 {
@@ -704,30 +704,50 @@ static int recovery_check_journal(const struct logd *logd)
     return error;
 }
 
+/* Create the replicas and the reader of old records. Both need the open journal. */
+static void recovery_begin_replicas(struct logd *logd)
+{
+    struct replica_handlers handlers = {
+        .apply = stream_apply, .poisoned = recovery_on_poisoned, .set_ud = logd};
+    neighbours_handlers(&handlers);
+    logd->replicas = replica_set_new(logd->journal, &handlers);
+    neighbours_begin(logd->neighbours);
+    logd->cold = cold_new(logd->loop, logd->journal, logd->chunks, logd->options.cold_bytes,
+                          workers_count(logd->options.workers));
+}
+
+static int recover_streams(struct recovery *self)
+{
+    struct logd *logd = self->logd;
+    int error = recovery_open_journal(self);
+    if (error != 0) {
+        return error;
+    }
+    recovery_begin_replicas(logd);
+    journal_skip_unreadable(logd->journal, true);
+    STREAM_EACH (logd, stream) {
+        error = recovery_finish_stream(self, stream);
+        if (error != 0) {
+            return error;
+        }
+    }
+    journal_skip_unreadable(logd->journal, false);
+    logd->applied_position = journal_durable_upto(logd->journal);
+    return ids_copy_drop(logd->ids, 0);
+}
+
 int recovery_run(struct logd *logd)
 {
-    struct recovery self = {.logd = logd, .founds = founds_new(logd)};
     int error = recovery_open_chunks(logd);
-    error = error == 0 ? recovery_check_journal(logd) : error;
-    error = error == 0 ? recovery_open_journal(&self) : error;
-    if (error == 0) {
-        struct replica_handlers handlers = {
-            .apply = stream_apply, .poisoned = recovery_on_poisoned, .set_ud = logd};
-        neighbours_handlers(&handlers);
-        logd->replicas = replica_set_new(logd->journal, &handlers);
-        neighbours_begin(logd->neighbours);
-        logd->cold = cold_new(logd->loop, logd->journal, logd->chunks, logd->options.cold_bytes,
-                              workers_count(logd->options.workers));
-        journal_skip_unreadable(logd->journal, true);
+    if (error != 0) {
+        return error;
     }
-    STREAM_EACH_WHILE (logd, stream, error == 0) {
-        error = recovery_finish_stream(&self, stream);
+    error = recovery_check_journal(logd);
+    if (error != 0) {
+        return error;
     }
-    error = error == 0 ? ids_copy_drop(logd->ids, 0) : error;
-    if (error == 0) {
-        logd->applied_position = journal_durable_upto(logd->journal);
-        journal_skip_unreadable(logd->journal, false);
-    }
+    struct recovery self = {.logd = logd, .founds = founds_new(logd)};
+    error = recover_streams(&self);
     founds_destroy(&self.founds);
     mem_free(self.unknown);
     return error;

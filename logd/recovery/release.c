@@ -34,11 +34,6 @@ struct release {
     uint64_t ids_upto;
 };
 
-static uint64_t seq_of(uint64_t position)
-{
-    return position >> 32;
-}
-
 /* The oldest file with records of the stream. */
 static uint64_t needs_records(const struct stream *stream)
 {
@@ -46,7 +41,7 @@ static uint64_t needs_records(const struct stream *stream)
     if (stream_is_damaged(stream)) {
         return 0;
     }
-    return extents->live < extents->count ? seq_of(extents->items[extents->live].position)
+    return extents->live < extents->count ? journal_file_of(extents->items[extents->live].position)
                                           : UINT64_MAX;
 }
 
@@ -55,7 +50,8 @@ static uint64_t needs_any(const struct stream *stream)
 {
     uint64_t records = needs_records(stream);
     uint64_t needed = extents_needed(&stream->extents, stream->state_index);
-    return needed != UINT64_MAX && seq_of(needed) < records ? seq_of(needed) : records;
+    return needed != UINT64_MAX && journal_file_of(needed) < records ? journal_file_of(needed)
+                                                                     : records;
 }
 
 static uint64_t snapshot_guess(const struct stream *stream)
@@ -70,7 +66,7 @@ static uint64_t look_for_records(const struct release *self)
 {
     struct logd *logd = self->logd;
     /* the journal is writing this file */
-    uint64_t oldest = seq_of(journal_durable_upto(logd->journal));
+    uint64_t oldest = journal_file_of(journal_durable_upto(logd->journal));
     STREAM_EACH_WHILE (logd, stream, oldest != 0) {
         oldest = min_u64(oldest, needs_records(stream));
     }
@@ -192,8 +188,8 @@ static bool release_agreed(struct release *self, uint64_t first_seq)
     if (!database_has_saved(logd->database, self->agreed_save)) {
         return true;
     }
-    if (seq_of(database_saved_position(logd->database)) <= self->agreed_upto) {
-        if (seq_of(logd->applied_position) > self->agreed_upto) {
+    if (journal_file_of(database_saved_position(logd->database)) <= self->agreed_upto) {
+        if (journal_file_of(logd->applied_position) > self->agreed_upto) {
             agree(self, self->agreed_upto); /* an ordinary save may not move the position */
         }
         return true;
@@ -233,7 +229,7 @@ static uint64_t look_for_replicas(const struct release *self, uint64_t upto)
     uint64_t oldest = UINT64_MAX;
     STREAM_EACH (self->logd, stream) {
         uint64_t needed =
-            stream->replica != NULL ? seq_of(replica_needs(stream->replica)) : UINT64_MAX;
+            stream->replica != NULL ? journal_file_of(replica_needs(stream->replica)) : UINT64_MAX;
         if (needed <= upto && replica_renew(stream->replica) != 0) {
             return 0; /* it is busy, and those after it were not asked */
         }
@@ -295,7 +291,7 @@ void release_look(struct release *self)
     if (logd->journal == NULL || !logd->recovered || logd->failed || logd->draining) {
         return;
     }
-    if (look(self)) {
+    if (!logd_has_level(logd, CLUSTER_LEVEL_SIX) || look(self)) {
         release_note(self);
     }
 }
@@ -352,7 +348,7 @@ uint64_t release_pinned_bytes(const struct release *self, const struct stream *s
 {
     struct logd *logd = self->logd;
     uint64_t own = needs_records(stream);
-    uint64_t others = seq_of(journal_durable_upto(logd->journal));
+    uint64_t others = journal_file_of(journal_durable_upto(logd->journal));
     if (own >= others) {
         return 0;
     }

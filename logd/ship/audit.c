@@ -295,7 +295,7 @@ static void delete_if_read(const struct auditor *self, const struct proof_result
     }
 }
 
-/* Readers of earlier releases try only the first object that has a record.
+/* Delete the damaged and hollow objects whose records were read from other objects.
  *
  * The leader may read a damaged object intact, and delete the others in its favour (rewrite.h). So
  * another node deletes it only after it has uploaded records itself. Only the leader knows for sure

@@ -75,9 +75,8 @@ uint64_t leave_local_from(const struct stream *stream)
 
 bool leave_holds_node(const struct stream *stream)
 {
-    /* below this level, logd does not learn of a removal */
-    bool is_unseen = stream->logd->mode.level >= CLUSTER_LEVEL_PLAN && stream_takes_part(stream) &&
-                     !stream->is_seen_elsewhere && stream->shipped.end > stream->first_offset;
+    bool is_unseen = stream_takes_part(stream) && !stream->is_seen_elsewhere &&
+                     stream->shipped.end > stream->first_offset;
     return stream_is_kept(stream) && (stream_leaving(stream) != STREAM_STAYS || is_unseen);
 }
 

@@ -21,7 +21,7 @@ uint64_t moment_read(int dir_fd, const char *name)
     int error = fs_read_file(dir_fd, name, FILE_BYTES, &content);
     bool is_intact = content.size == FILE_BYTES
                          ? bytes_get_u32(content.data + TIME_BYTES) == checksum_of(content.data)
-                         : content.size == TIME_BYTES; /* release 0.4.0 writes no checksum */
+                         : content.size == TIME_BYTES; /* format 5 has no checksum */
     return error == 0 && is_intact ? bytes_get_u64(content.data) : 0;
 }
 

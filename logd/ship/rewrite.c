@@ -466,7 +466,6 @@ void rewriter_add(struct rewriter *self, const struct stream *stream, const stru
                   const struct rewrite_scope *scope)
 {
     if (scope->shipped_end <= scope->first_offset ||
-        !logd_has_level(self->logd, CLUSTER_LEVEL_FIVE) ||
         hash_get(self->queued, uuid_span(folder)) != NULL) {
         return;
     }

@@ -159,8 +159,7 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
     self->request = 0;
     LOCAL_SECRET(meta);
     if (outcome != BUS_OK || reply->status != 0 || !envelope_take(reply->meta, &meta)) {
-        /* an older raftd does not know the request */
-        if (outcome == BUS_OK && reply->status != ERR_UNKNOWN_FRAME) {
+        if (outcome == BUS_OK) {
             loop_timer_start(logd->loop, &self->again, AGAIN_MS);
         }
         return;

@@ -269,7 +269,7 @@ void stream_recover_clock(struct stream *self, bool is_steady_lost)
         return;
     }
     bool is_alone = !replica_is_member(self->replica);
-    bool is_old = log->is_known && log->term == 0; /* version 0.3.0 saves no term */
+    bool is_old = log->is_known && log->term == 0; /* format 4 has no term */
     if (is_alone || (is_old && last.first_index <= self->applied_saved)) {
         (void) log_clock_apply_own(log, max_u64(last.term, 1)); /* each start finds the same */
     }

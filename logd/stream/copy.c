@@ -8,9 +8,8 @@
 
 static bool may_log_remarks(const struct stream *stream)
 {
-    return logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE) &&
-           (!journal_is_full(stream->logd->journal) ||
-            loop_now_ms(stream->logd->loop) - stream->copy.logged_ms >= COPY_TIMES_MS);
+    return !journal_is_full(stream->logd->journal) ||
+           loop_now_ms(stream->logd->loop) - stream->copy.logged_ms >= COPY_TIMES_MS;
 }
 
 static void set_remarks(struct copy *self, struct span remarks, bool are_logged)
@@ -84,9 +83,7 @@ void copy_apply(struct stream *stream, struct span info)
 struct span copy_save(const struct stream *stream, struct buf *room)
 {
     buf_set(room, buf_span(&stream->copy.applied));
-    if (!stream->copy.are_remarks_unlogged || logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE)) {
-        VIEW_WRITE(room, copy_info, .remarks = buf_span(&stream->copy.remarks));
-    }
+    VIEW_WRITE(room, copy_info, .remarks = buf_span(&stream->copy.remarks));
     return buf_span(room);
 }
 

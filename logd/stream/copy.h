@@ -18,7 +18,7 @@ struct copy {
     uint64_t logged_ms; /* loop time of that entry */
     struct buf remarks;
     uint64_t remarks_sum;
-    bool are_remarks_unlogged; /* the level or a full disk has kept them out of the log */
+    bool are_remarks_unlogged; /* a full disk has kept them out of the log */
     uint64_t asked_us;         /* only in the leader's memory */
 };
 

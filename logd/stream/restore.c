@@ -44,15 +44,6 @@ static void next_skip(struct restoring *self)
     }
 }
 
-static bool has_packed(struct span stored)
-{
-    struct chunk chunk = {0};
-    bool has = stored.size != 0 &&
-               chunk_open(&chunk, stored_records_view(stored).head, NULL) == 0 && chunk.has_packed;
-    chunk_close(&chunk);
-    return has;
-}
-
 static int restore_read(struct span request, struct restoring *ret_restoring,
                         struct answer_error *ret_refusal)
 {
@@ -64,9 +55,7 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
     int error = restore_view_read(request, &self->ask);
     error = error == 0 ? next_mark(self) : error;
     if (error == 0 && self->ask.batch.size != 0) {
-        if (logd_has_level(logd, CLUSTER_LEVEL_FOUR)) {
-            limits = large_limits(limits, logd->options.journal.file_bytes);
-        }
+        limits = large_limits(limits, logd->options.journal.file_bytes);
         limits.batch_bytes_max = UINT32_MAX; /* a larger one is split */
         limits.records_max = UINT32_MAX;
         error = batch_check(self->ask.batch, &limits, &summary, &wrong);
@@ -81,15 +70,6 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
     if (error == 0 && (self->ask.base_offset == 0 || self->ask.base_offset > RESTORE_OFFSET_MAX)) {
         ret_refusal->detail = "base_offset: from 1 to 2^62";
         error = ERR_BAD_REQUEST;
-    }
-    if (error == 0 && (self->ask.skips.count != 0 || self->ask.has_removed) &&
-        !logd_has_level(logd, CLUSTER_LEVEL_FOUR)) {
-        ret_refusal->detail = "removed records need level 4";
-        error = ERR_UNSUPPORTED;
-    }
-    if (error == 0 && !logd_has_level(logd, CLUSTER_LEVEL_FIVE) && has_packed(self->ask.stored)) {
-        ret_refusal->detail = "compressed Kafka batches need level 5: adminctl cluster upgrade";
-        error = ERR_UNSUPPORTED;
     }
     next_skip(self);
     return error == ERR_PROTOCOL ? ERR_BAD_REQUEST : error;
@@ -321,8 +301,7 @@ static int restore_propose(struct restoring *self)
         return copy_propose(stream, &info);
     }
     if (self->ask.fork != 0 && self->ask.fork <= stream->next_proposed && !stream->is_copy &&
-        name_check(self->ask.mirror) == NULL && self->ask.source_id.size <= sizeof(struct uuid) &&
-        logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE)) {
+        name_check(self->ask.mirror) == NULL && self->ask.source_id.size <= sizeof(struct uuid)) {
         return copy_propose(stream, &(struct copy_info_view){.mirror = self->ask.mirror,
                                                              .source_id = self->ask.source_id,
                                                              .source_end = self->ask.fork,
@@ -364,13 +343,11 @@ static void answer(const struct stream *stream, uint64_t ticket)
     uint16_t type = RAILGUN__BUS_TYPE__BUS_LOG_RESTORE;
     buf_reset(meta);
     if (stream->is_restoring) {
-        VIEW_WRITE(meta, restore_ok, WITH(next_offset, stream->next_offset),
-                   .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_FOUR),
+        VIEW_WRITE(meta, restore_ok, WITH(next_offset, stream->next_offset), .takes_skips = true,
                    .took_group = true);
     } else {
         type = RAILGUN__BUS_TYPE__BUS_LOG_COPY;
-        VIEW_WRITE(meta, copy_ok, WITH(next_offset, stream->next_offset),
-                   .takes_sizes = logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE));
+        VIEW_WRITE(meta, copy_ok, WITH(next_offset, stream->next_offset), .takes_sizes = true);
         copy_append_info(stream, COPY_OK__COPY, meta);
     }
     answer_ok(stream->logd, ticket, type, buf_span(meta), NULL);

@@ -30,10 +30,9 @@ static int open_problem(struct stream *stream, struct transact_request *self,
         *ret_detail = "too many transactions are open in the stream";
         return ERR_OVERLOADED;
     }
-    /* From level 5 on, the gateways decide in the first step: they know who must still finish. */
-    bool is_closed = logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE) ? stream->frozen_index != 0
-                                                                      : stream->spec.frozen != 0;
-    if (is_closed && (known.open == NULL || known.open->is.number != self->is.number)) {
+    /* In the first step of a freeze, the gateways decide: they know who must still finish. */
+    if (stream->frozen_index != 0 &&
+        (known.open == NULL || known.open->is.number != self->is.number)) {
         *ret_detail = STREAM_IS_FROZEN;
         return ERR_READ_ONLY;
     }
@@ -85,9 +84,8 @@ static void go_on(struct stream *stream, struct transact_request *self)
         return;
     }
     const char *detail = NULL;
-    int error = !logd_has_level(logd, CLUSTER_LEVEL_FOUR) ? ERR_AGAIN /* frontd has heard first */
-                : self->kind == LOG_KIND_OPEN             ? open_problem(stream, self, &detail)
-                                                          : move_groups(stream, self);
+    int error = self->kind == LOG_KIND_OPEN ? open_problem(stream, self, &detail)
+                                            : move_groups(stream, self);
     if (error == 0) {
         error = stream_propose_control(stream, self->kind, buf_span(&self->entry), &self->index);
     }

@@ -342,7 +342,7 @@ static bool try_request(struct groups *groups, const struct txn_request *request
     error = error == 0 ? check_claims(&attempt) : error;
     error = error == 0 ? check_outputs(&attempt) : error;
     if (error == 0) {
-        error = logd_has_level(logd, CLUSTER_LEVEL_GROUPS) ? propose(&attempt, &index) : ERR_AGAIN;
+        error = propose(&attempt, &index);
     }
     if (error == 0) {
         proposed(&attempt, index);
@@ -354,9 +354,7 @@ static bool try_request(struct groups *groups, const struct txn_request *request
     }
     answer_release(logd, request->ticket);
     if (error == ERR_AGAIN) {
-        error = logd_has_level(logd, CLUSTER_LEVEL_GROUPS)
-                    ? refuse(&attempt, ERR_OVERLOADED, "the stream's log has no room")
-                    : refuse(&attempt, ERR_UNSUPPORTED, "transactions need level 3");
+        error = refuse(&attempt, ERR_OVERLOADED, "the stream's log has no room");
     }
     if (error != 0) {
         (*groups->count->txns_refused)++;

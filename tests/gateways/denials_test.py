@@ -105,7 +105,7 @@ def test_only_who_may_manage_a_push_sees_its_whole_url(node: Node) -> None:
     other = {"push": {"url": f"{host}/other"}}
     answers = [
         link.ask("list", {"kind": "GROUP", "stream": "hooked", "counts": True, "details": True}),
-        link.ask("read_state", {"stream": "hooked"}),
+        link.ask("read_state", {"stream": "hooked", "takes_jobs": True}),
         link.ask("describe", group),
         link.ask("describe", group | {"only_settings": True}),
         link.ask("ensure", group | {"group_spec": other, "mode": "MODE_CHECK"}),

@@ -222,15 +222,12 @@ TEST(requests_wait_until_the_catalogue_was_read_or_raftd_stays_away)
     }
 }
 
-TEST_WITH(node, queues_need_the_lease_while_an_earlier_frontd_may_add_groups)
+TEST_WITH(node, the_catalogue_is_complete_without_a_lease)
 {
     LOCAL_BUF(seen);
     node_run_until(node, is_current, node);
     VIEW_WRITE(&seen, log_seen, .revision = node->revision + 100, .is_first = true);
     freshness_hear(node->logd->freshness, buf_span(&seen));
     ck_assert(!logd_catalog_is_leased(node->logd)); /* raftd's next answer would renew it */
-    ck_assert(!logd_catalog_is_complete(node->logd));
-    ck_assert_int_eq(
-        journal_raise_version(node->logd->journal, cluster_journal_version(CLUSTER_LEVEL_FIVE)), 0);
     ck_assert(logd_catalog_is_complete(node->logd));
 }

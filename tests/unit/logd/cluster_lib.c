@@ -185,9 +185,7 @@ void trio_tell(struct trio *self, unsigned number)
     node->revision++;
     snapshot_begin(&node->changes, node->revision, false);
     if (self->level != 0) {
-        size_t mode = pb_begin(&node->changes, CATALOG_CHANGES__MODE);
-        pb_append_varint(&node->changes, CATALOG_MODE__LEVEL, self->level);
-        pb_end(&node->changes, mode);
+        catalog_level_append(&node->changes, self->level);
     }
     if (self->is_deleted) {
         pb_append_varint(&node->changes, CATALOG_CHANGES__STREAMS_DELETED, TRIO_STREAM);

@@ -45,7 +45,7 @@ struct trio {
     bool has_ids;       /* the stream remembers message IDs */
     uint64_t restoring; /* version in which the stream is being restored; 0: never */
     uint64_t version;   /* 0: 1 */
-    uint32_t level;     /* 0: 2 */
+    uint32_t level;     /* 0: 6 */
     struct trio_replicas replicas;
     unsigned reports; /* from leaders to the catalogue */
     bool is_deleted;

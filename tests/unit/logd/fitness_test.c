@@ -271,11 +271,6 @@ TEST_WITH(disks, a_purge_frees_a_full_follower_that_lags_behind)
 TEST_WITH(disks, a_removal_frees_a_full_follower_that_lags_behind)
 {
     unsigned full = (disks->leader + 1) % TRIO;
-    for (unsigned i = 0; i < TRIO; i++) {
-        ck_assert_int_eq(journal_raise_version(logd_at(disks, i)->journal,
-                                               cluster_journal_version(CLUSTER_LEVEL_FOUR)),
-                         0);
-    }
     publish_files(disks, 3);
     atomic_store(&is_full[full], true);
     publish_files(disks, 3);

@@ -50,8 +50,6 @@ static void start(struct twins *self)
 {
     node_start(&self->node);
     node_run_until(&self->node, knows_store, &self->node);
-    uint32_t version = cluster_journal_version(CLUSTER_LEVEL_FIVE);
-    ck_assert_int_eq(journal_raise_version(self->node.logd->journal, version), 0);
 }
 
 static void twins_begin(struct twins *self)
@@ -369,7 +367,7 @@ TEST_WITH(twins, forms_are_unpacked_only_for_those_who_need_records_and_only_onc
     ck_assert_uint_eq(take_unpackings(twins), BATCHES);
 }
 
-TEST_WITH(node, forms_are_plain_below_level_5_and_from_others_than_the_gateway)
+TEST_WITH(node, only_the_gateway_may_send_packed_batches)
 {
     struct prng lot;
     prng_init(&lot, test_seed());
@@ -378,8 +376,6 @@ TEST_WITH(node, forms_are_plain_below_level_5_and_from_others_than_the_gateway)
     ck_assert_int_eq(send_batch(node, PLAIN, &sample.packed, ask), ERR_PROTOCOL);
     ask.large = true;
     ck_assert_int_eq(send_batch(node, PLAIN, &sample.packed, ask), 0);
-    const struct stored *stored = tail_find(&node_stream(node, PLAIN)->tail, 1);
-    ck_assert(span_equal(stored->batch.bytes, buf_span(&sample.plain)));
 }
 
 TEST_WITH(twins, forms_have_the_same_limit_and_damage_stays_in_its_batch)

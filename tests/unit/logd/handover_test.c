@@ -15,7 +15,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/logd/pauses.h"
 
-enum { GROUP = 55, CONSUMER = NODE_CONSUMER, FIRST = TRIO_STREAM % TRIO };
+enum { GROUP = 55, CONSUMER = NODE_CONSUMER, FIRST = 0 /* of the placement */ };
 
 static bool leads(struct trio *trio, unsigned number)
 {
@@ -310,7 +310,7 @@ TEST_WITHIN(a_stream_returns_to_its_first_node, 60)
     ck_assert_uint_eq(trio_publish(&trio, 3, 1), 3);
 }
 
-TEST_WITHIN(at_level_3_the_first_node_of_the_placement_leads, 60)
+TEST_WITHIN(the_first_node_of_the_placement_leads, 60)
 {
     struct trio trio CLOSED_BY(trio_end);
     trio_init(&trio);
@@ -321,7 +321,6 @@ TEST_WITHIN(at_level_3_the_first_node_of_the_placement_leads, 60)
     trio_place(&trio, (const uint32_t[]){1, 1, 1});
     trio_settle(&trio);
     trio_run_until(&trio, this_one_leads, &(struct other){&trio, FIRST});
-    trio.level = CLUSTER_LEVEL_NEWEST;
     struct raft_member *wanted = trio.replicas.wanted.member; /* its order is the catalogue's */
     struct raft_member first = wanted[0];
     wanted[0] = wanted[1];
@@ -333,14 +332,9 @@ TEST_WITHIN(at_level_3_the_first_node_of_the_placement_leads, 60)
     ck_assert_uint_eq(trio_publish(&trio, 1, 1), 1);
 }
 
-static bool has_level_3(void *logd)
+static bool has_level_7(void *logd)
 {
-    return logd_has_level(logd, 3);
-}
-
-static bool has_level_4(void *logd)
-{
-    return logd_has_level(logd, 4);
+    return logd_has_level(logd, CLUSTER_LEVEL_SEVEN);
 }
 
 TEST_WITHIN(a_follower_whose_raftd_is_behind_learns_the_level_before_it_stores_entries, 60)
@@ -351,16 +345,13 @@ TEST_WITHIN(a_follower_whose_raftd_is_behind_learns_the_level_before_it_stores_e
     const struct logd *follower = trio.nodes[(leader + 1) % TRIO].node.logd;
     ck_assert_uint_eq(trio_publish(&trio, 1, 1), 1);
     trio_agree(&trio);
-    ck_assert_uint_eq(journal_version(follower->journal), 1);
-    for (uint32_t version = 2; version <= 3; version++) {
-        trio.level = version + 1;
-        trio_tell(&trio, leader);
-        trio_run_until(&trio, version == 2 ? has_level_3 : has_level_4,
-                       trio.nodes[leader].node.logd);
-        ck_assert_uint_eq(trio_publish(&trio, version, 1), version);
-        trio_agree(&trio);
-        ck_assert_uint_eq(journal_version(follower->journal), version);
-    }
+    ck_assert(!logd_has_level(follower, CLUSTER_LEVEL_SEVEN));
+    trio.level = CLUSTER_LEVEL_SEVEN;
+    trio_tell(&trio, leader);
+    trio_run_until(&trio, has_level_7, trio.nodes[leader].node.logd);
+    ck_assert_uint_eq(trio_publish(&trio, 2, 1), 2);
+    trio_agree(&trio);
+    ck_assert(logd_has_level(follower, CLUSTER_LEVEL_SEVEN));
 }
 
 TEST_WITHIN(a_stream_does_not_return_at_once_to_a_node_that_shuts_down, 60)

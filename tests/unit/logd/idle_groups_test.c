@@ -22,8 +22,6 @@ TEST(the_idle_time_of_a_group_is_in_the_database_and_in_the_log)
     struct node node CLOSED_BY(node_release);
     LOCAL_BUF(spec);
     node_begin(&node);
-    ck_assert_int_eq(
-        journal_raise_version(node.logd->journal, cluster_journal_version(CLUSTER_LEVEL_FIVE)), 0);
     VIEW_WRITE(&spec, group_spec, .inactive_ttl_ms = 86400000);
     ck_assert(groups_configure(node_stream(&node, NODE_STREAM)->groups, 1, span_of("g"),
                                buf_span(&spec), 1));

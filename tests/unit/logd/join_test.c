@@ -99,12 +99,6 @@ static void ship_and_check(struct shipping *self)
     ck_assert_ptr_null(stream_of(self)->ship.missing);
 }
 
-static void set_level(struct shipping *self, uint32_t level)
-{
-    uint32_t version = cluster_journal_version(level);
-    ck_assert_int_eq(journal_raise_version(self->node.logd->journal, version), 0);
-}
-
 /* All but the last one are evicted. */
 static void add_objects(struct shipping *self, unsigned objects, uint32_t count, size_t size)
 {
@@ -179,7 +173,6 @@ TEST_WITH(shipping, small_objects_are_joined_and_deleted_a_round_later)
 {
     add_objects(shipping, 6, 5, 20);
     check_records(shipping, 1, 31); /* the loader remembers these objects */
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     run_round(shipping, 0);
     ck_assert_uint_eq(stock_of(shipping).objects, 7);
     run_round(shipping, 0);
@@ -198,7 +191,6 @@ TEST_WITH(shipping, a_kept_record_does_not_keep_the_removed_ones_of_its_object)
         (void) node_remove(&shipping->node, NODE_STREAM, first + 50, first + 99);
     }
     (void) node_remove(&shipping->node, NODE_STREAM, 250, 250);
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     shipping->depot.refuses_puts = true; /* so no head knows of the removals */
     shipping->node.logd->options.clean_after_ms = 0;
     shipper_begin_round(shipping->node.logd->shipper);
@@ -231,7 +223,6 @@ TEST_WITH(shipping, one_large_removed_record_leaves_its_object)
     ship_and_check(shipping);
     node_run_until(&shipping->node, has_object, shipping); /* a check may end before the upload */
     ship_and_check(shipping);
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     ck_assert_uint_gt(stock_of(shipping).raw_bytes, 100000);
     run_round(shipping, 0);
     run_round(shipping, 0);
@@ -247,7 +238,6 @@ TEST_WITH(shipping, an_object_shrinks_although_its_packed_batch_becomes_plain)
     struct sample sample CLOSED_BY(sample_release) = sample_make(&lot, 400, 1000, SAMPLE_MS);
     struct payload *copy = payload_copy(buf_span(&sample.packed));
     struct slice body CLOSED_BY(slice_release) = {copy, payload_span(copy)};
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     VIEW_WRITE(&meta, log_publish, .large = true);
     node_ask(&shipping->node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, NODE_STREAM, buf_span(&meta),
              &body, &answer);
@@ -269,7 +259,6 @@ TEST_WITH(shipping, an_object_shrinks_although_its_packed_batch_becomes_plain)
 TEST_WITH(shipping, a_damaged_object_replaces_no_others)
 {
     add_objects(shipping, 5, 5, 20);
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     run_round(shipping, 0);
     struct buf *joined = stock_of(shipping).widest;
     ck_assert_ptr_nonnull(joined);
@@ -286,7 +275,6 @@ TEST_WITH(shipping, a_damaged_object_replaces_no_others)
 TEST_WITH(shipping, a_joined_object_that_is_damaged_on_its_way_stays)
 {
     add_objects(shipping, 5, 5, 20);
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     run_round(shipping, 0);
     for (unsigned get = 1; get <= 6; get++) {
         shipping->depot.damage_get = get;
@@ -345,7 +333,6 @@ TEST_WITH(shipping, evicted_records_expire_before_the_rest_of_their_block)
 TEST_WITH(shipping, no_record_is_lost_wherever_rewriting_is_interrupted)
 {
     add_objects(shipping, 8, 5, 20);
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     for (unsigned request = 1; stock_of(shipping).objects > 1; request++) {
         ck_assert_uint_lt(request, 100);
         shipping->depot.fail_any = stock_of(shipping).objects == 8 ? request : request % 16 + 1;
@@ -367,7 +354,6 @@ TEST_WITH(shipping, a_joined_object_gives_no_records_beyond_its_mark)
     struct stream *stream = stream_of(shipping);
     struct cold_run run;
     add_objects(shipping, 5, 5, 20);
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     run_round(shipping, 0);
     run_round(shipping, 0);
     stream->ship.after_ms = UINT64_MAX;
@@ -402,7 +388,6 @@ static bool has_one_more_object(void *ud)
 TEST_WITH(shipping, a_cleaning_that_an_outage_has_interrupted_is_repeated)
 {
     add_objects(shipping, 4, 5, 20);
-    set_level(shipping, CLUSTER_LEVEL_FIVE);
     shipping->node.logd->options.clean_after_ms = 0;
     shipper_begin_round(shipping->node.logd->shipper);
     shipper_turn(shipping->node.logd->shipper);
@@ -427,7 +412,6 @@ static void undo_removal(struct shipping *self, unsigned rounds, bool is_evicted
         shipping_wait(self, 101);
     }
     stream->logd->options.seals = false; /* the disk gets no blanks */
-    set_level(self, CLUSTER_LEVEL_FIVE);
     offset_set_add(&stream->removal.removed, 11, 90);
     stream->ship.has_new_groups = true;
     ship_and_check(self);

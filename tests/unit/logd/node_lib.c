@@ -78,6 +78,15 @@ void snapshot_begin(struct buf *changes, uint64_t revision, bool more)
     if (more) {
         pb_append_varint(changes, 3, 1);
     }
+    catalog_level_append(changes, CLUSTER_LEVEL_SIX);
+    pb_append_varint(changes, CATALOG_CHANGES__NEXT_GROUP_ID, UINT32_MAX);
+}
+
+void catalog_level_append(struct buf *changes, uint32_t level)
+{
+    size_t mode = pb_begin(changes, CATALOG_CHANGES__MODE);
+    pb_append_varint(changes, CATALOG_MODE__LEVEL, level);
+    pb_end(changes, mode);
 }
 
 struct uuid catalog_stream_id(uint64_t log_group)
@@ -673,8 +682,6 @@ uint64_t node_remove(struct node *node, uint64_t log_group, uint64_t first, uint
 {
     struct buf meta CLOSED_BY(buf_release) = {0};
     struct answer answer CLOSED_BY(answer_clear);
-    uint32_t version = cluster_journal_version(CLUSTER_LEVEL_FOUR);
-    ck_assert_int_eq(journal_raise_version(node->logd->journal, version), 0);
     range_append(&meta, REMOVE__RANGES, first, last);
     node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_REMOVE, log_group, buf_span(&meta), NULL, &answer);
     ck_assert_int_eq(answer.status, 0);

@@ -91,6 +91,8 @@ void node_send_changes(struct node *node, const struct buf *changes);
 /* Begin a snapshot in `changes`, encoded as on the bus. Add its streams with
  * catalog_stream_append. */
 void snapshot_begin(struct buf *changes, uint64_t revision, bool more);
+/* A snapshot has level 6 unless this follows. */
+void catalog_level_append(struct buf *changes, uint32_t level);
 
 /* --- frontd --- */
 struct answer {
@@ -149,7 +151,7 @@ void node_publish_small(struct node *node);
 /* Remove the records before this offset. The test fails on an error. */
 void node_purge(struct node *node, uint64_t log_group, uint64_t before);
 void node_purge_all(struct node *node, uint64_t log_group);
-/* Remove the records [first, last], after raising the journal to level 4. Returns how many were
+/* Remove the records [first, last]. Returns how many were
  * there. The test fails on an error. */
 uint64_t node_remove(struct node *node, uint64_t log_group, uint64_t first, uint64_t last);
 

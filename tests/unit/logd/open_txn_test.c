@@ -17,8 +17,6 @@ static void transact(struct node *node, uint32_t op)
 {
     LOCAL_BUF(meta);
     struct answer answer CLOSED_BY(answer_clear);
-    uint32_t version = cluster_journal_version(CLUSTER_LEVEL_FOUR);
-    ck_assert_int_eq(journal_raise_version(node->logd->journal, version), 0);
     VIEW_WRITE(&meta, transact, .op = op,
                WITH_MESSAGE(transaction, transaction, .producer = 1, .number = 1));
     node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT, NODE_STREAM, buf_span(&meta), NULL,

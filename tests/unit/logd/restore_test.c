@@ -168,9 +168,6 @@ TEST(skipped_offsets_are_removed_ones_also_after_the_database_is_lost)
     configure(&node, 1, true);
     node_start(&node);
     expect_next(&node, 1, 0, 1);
-    ck_assert_int_eq(restore_skips(&node, 1, skip), ERR_UNSUPPORTED);
-    ck_assert_int_eq(
-        journal_raise_version(node.logd->journal, cluster_journal_version(CLUSTER_LEVEL_FOUR)), 0);
     ck_assert_int_eq(restore_skips(&node, 1, skip), 0);
     ck_assert_int_eq(restore_skips(&node, 1, skip), 0);                  /* repeated */
     ck_assert_int_eq(restore_skips(&node, 3 * skip + 3, UINT64_MAX), 0); /* only a part is taken */
@@ -237,7 +234,7 @@ TEST(the_store_has_also_the_records_that_were_copied_from_it)
     ck_assert_uint_eq(shipped_find(shipped, FIRST + 199)->mark, FIRST + 100);
 }
 
-TEST(objects_with_packed_batches_are_taken_only_at_level_5)
+TEST(objects_with_packed_batches_are_taken)
 {
     static const uint8_t KEY[CHUNK_WRAPPED_BYTES];
     struct node node CLOSED_BY(node_end);
@@ -261,14 +258,10 @@ TEST(objects_with_packed_batches_are_taken_only_at_level_5)
                WITH_MESSAGE(stored, stored_records, .stream_id = uuid_span(&lost.stream), .mark = 1,
                             .key_id = uuid_span(&lost.key_id),
                             .wrapped_key = span_make(KEY, sizeof(KEY)), .head = buf_span(&head)));
-    for (uint32_t level = CLUSTER_LEVEL_FOUR; level <= CLUSTER_LEVEL_FIVE; level++) {
-        struct answer answer CLOSED_BY(answer_clear);
-        ck_assert_int_eq(journal_raise_version(node.logd->journal, cluster_journal_version(level)),
-                         0);
-        node_ask(&node, RAILGUN__BUS_TYPE__BUS_LOG_RESTORE, NODE_STREAM, buf_span(&meta), NULL,
-                 &answer);
-        ck_assert_int_eq(answer.status, level == CLUSTER_LEVEL_FIVE ? 0 : ERR_UNSUPPORTED);
-    }
+    struct answer answer CLOSED_BY(answer_clear);
+    node_ask(&node, RAILGUN__BUS_TYPE__BUS_LOG_RESTORE, NODE_STREAM, buf_span(&meta), NULL,
+             &answer);
+    ck_assert_int_eq(answer.status, 0);
 }
 
 /* Restore records at whoever leads, until all below `to` are stored. */

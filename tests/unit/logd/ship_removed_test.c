@@ -135,14 +135,14 @@ TEST_WITH(shipping, only_kept_records_are_uploaded_again)
     ck_assert_ptr_null(stream_of(shipping)->ship.missing);
 }
 
-TEST_WITH(shipping, a_removal_alone_makes_a_head_that_older_versions_refuse)
+TEST_WITH(shipping, a_removal_alone_makes_a_new_head)
 {
     const struct depot_object *heads;
     upload_and_remove(shipping);
     heads = shipping->depot.objects;
     size_t newest = find_object(shipping, 1) - 1;
-    ck_assert(stream_head_view(buf_span(&heads[0].content)).has_state);
-    ck_assert(!stream_head_view(buf_span(&heads[newest].content)).has_state);
+    ck_assert_uint_gt(newest, 0);
+    ck_assert(stream_head_view(buf_span(&heads[newest].content)).has_state);
 }
 
 static bool is_sealed(void *ud)

@@ -28,9 +28,7 @@ TEST(a_journal_gets_a_higher_version_only_when_told_and_keeps_it_after_a_restart
     struct seen *seen = MEM_NEW(struct seen);
     struct journal *journal = lib_open(dir, NULL);
     lib_fill(journal, GROUP, 1, 3, ENTRY_BYTES);
-    ck_assert_uint_eq(last_version(journal, dir), 1);
-    ck_assert_int_eq(journal_raise_version(journal, 2), 0);
-    ck_assert_uint_eq(last_version(journal, dir), 2);
+    ck_assert_uint_eq(last_version(journal, dir), 5);
     journal_close(&journal);
 
     journal = lib_open(dir, seen);
@@ -38,14 +36,14 @@ TEST(a_journal_gets_a_higher_version_only_when_told_and_keeps_it_after_a_restart
     ck_assert_uint_eq(lib_count_group(journal, seen, GROUP), 3);
     lib_fill(journal, GROUP, 4, 25, ENTRY_BYTES);
     ck_assert_uint_gt(journal_durable_upto(journal) >> 32, 1);
-    ck_assert_uint_eq(last_version(journal, dir), 2);
-    ck_assert_int_eq(journal_raise_version(journal, 3), 0);
-    ck_assert_int_eq(journal_raise_version(journal, 2), 0);
-    ck_assert_uint_eq(last_version(journal, dir), 3);
+    ck_assert_uint_eq(last_version(journal, dir), 5);
+    ck_assert_int_eq(journal_raise_version(journal, 6), 0);
+    ck_assert_int_eq(journal_raise_version(journal, 5), 0);
+    ck_assert_uint_eq(last_version(journal, dir), 6);
     journal_close(&journal);
 
     journal = lib_open(dir, NULL);
-    ck_assert_uint_eq(journal_version(journal), 3);
+    ck_assert_uint_eq(journal_version(journal), 6);
     journal_close(&journal);
     mem_free(seen);
 }
@@ -55,17 +53,17 @@ static bool has_second_file(void *dir)
     return lib_exists(dir, "0000000002.jnl");
 }
 
-TEST(a_file_that_was_prepared_earlier_gets_version_2_before_the_older_ones_are_released)
+TEST(a_file_that_was_prepared_earlier_gets_the_new_version_before_the_older_ones_are_released)
 {
     char dir[256];
     (void) snprintf(dir, sizeof(dir), "%s", test_folder());
     struct journal *journal = lib_open(dir, NULL);
     lib_fill(journal, GROUP, 1, 9, ENTRY_BYTES);
     ck_assert(lib_eventually(has_second_file, dir));
-    ck_assert_int_eq(journal_raise_version(journal, 2), 0);
+    ck_assert_int_eq(journal_raise_version(journal, 6), 0);
     lib_fill(journal, GROUP, 10, 3, ENTRY_BYTES);
     ck_assert_uint_eq(journal_durable_upto(journal) >> 32, 2);
     journal_release_before(journal, journal_durable_upto(journal));
-    ck_assert_uint_eq(last_version(journal, dir), 2);
+    ck_assert_uint_eq(last_version(journal, dir), 6);
     journal_close(&journal);
 }

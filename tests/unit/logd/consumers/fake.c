@@ -157,12 +157,6 @@ bool logd_has_read_catalog(const struct logd *self)
     return !fake.is_catalog_away;
 }
 
-bool logd_has_level(const struct logd *self, uint32_t level)
-{
-    (void) self;
-    return fake.level == 0 || level <= fake.level;
-}
-
 void info_put_behind(struct buf *meta, uint32_t field, const struct stream *stream)
 {
     (void) meta; /* this stream has no replicas */

@@ -58,7 +58,6 @@ struct fake {
     unsigned events[FAKE_EVENT_TYPES]; /* the number of reported events of each type */
     struct event event;                /* the last event; its spans may be invalid */
     struct stream stream;
-    uint32_t level; /* 0: the newest */
     struct members *members;
     struct metrics *metrics;
     struct fake_sent *sent;

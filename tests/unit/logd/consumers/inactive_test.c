@@ -133,18 +133,6 @@ TEST(consumers_can_come_back_to_a_group_whose_time_ran_out_while_logd_was_down)
     expect_end_after(TTL_DAYS);
 }
 
-TEST(idle_time_is_logged_only_at_level_5)
-{
-    fake.level = 4;
-    read_catalog();
-    pass(3);
-    ck_assert_uint_eq(fake.log_count, 0);
-    fake.level = 5;
-    pass(0);
-    restart();
-    expect_end_after(TTL_DAYS - 3);
-}
-
 TEST(the_ids_of_groups_that_were_deleted_long_ago_are_forgotten)
 {
     for (uint64_t id = 1000; id < 2000; id += 2) {
@@ -159,13 +147,13 @@ TEST(the_ids_of_groups_that_were_deleted_long_ago_are_forgotten)
 
 /* --- Kafka --- */
 
-static void commit(bool is_by_0_3_0)
+static void commit(bool has_format_4)
 {
     LOCAL_BUF(note);
     use(0);
     VIEW_WRITE(&note, group_note, WITH(floor, 0), WITH(settled, 0));
     groups_keep(fake.stream.groups, UINT64_C(7) * DAY_MS, &note);
-    note.size -= is_by_0_3_0 ? 9 : 0;
+    note.size -= has_format_4 ? 9 : 0;
     struct hosted *hosted = groups_find(fake.stream.groups, FAKE_GROUP);
     group_set_note(hosted->group, buf_span(&note));
     groups_touched(fake.stream.groups, hosted);
@@ -202,10 +190,7 @@ TEST(a_hold_counts_as_a_use_of_a_kafka_group)
 
 TEST(an_upgrade_deletes_no_kafka_group)
 {
-    fake.level = 4;
     commit(true);
-    ck_assert(!ends_after(100, false, 7) && !ends_after(100, false, 7));
-    fake.level = 5;
-    ck_assert(!ends_after(0, false, 7) && !ends_after(6, false, 7));
+    ck_assert(!ends_after(200, false, 7) && !ends_after(6, false, 7));
     ck_assert(ends_after(1, false, 7));
 }

@@ -106,6 +106,7 @@ static void fail_over(bool is_killed)
 static struct read_state_ok_view read_with(struct read_state_view request)
 {
     LOCAL_BUF(ask);
+    request.takes_jobs = true;
     read_state_view_write(&ask, &request);
     uint64_t ticket =
         rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_READ_STATE, RIG_STREAM, buf_span(&ask), NULL);
