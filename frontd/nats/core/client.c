@@ -543,7 +543,8 @@ static void client_closed(void *ud)
 void nats_client_begin(struct session *session, struct nats_socket *socket, bool needs_token)
 {
     static const struct gateway_protocol protocol = {
-        .outlet = {GATEWAY_OUTLET("nats"), .checks_limits = true, .key_start = nats_key_start,
+        .outlet = {GATEWAY_OUTLET("nats"), .checks_limits = true, .checks_subjects = true,
+                   .serves_jetstream = true, .batches_messages = true, .key_start = nats_key_start,
                    .subject_of = nats_channel_subject, .on_rights_changed = client_rights_changed},
         .conn = {client_input, client_end, client_last, client_ping, .on_closed = client_closed},
         .step = client_step,
