@@ -132,29 +132,14 @@ static void frontd_nodes_changed(struct frontd *self, struct span changes)
     }
 }
 
-/* A cluster never raises its level by itself. Returns "" if the level is high enough. */
-static const char *gateway_check_level(const struct frontd *self)
-{
-    static const char problem[] = "Kafka and JetStream need level 3. When all nodes have this "
-                                  "version: adminctl cluster upgrade";
-    bool lacks_level =
-        catalog_mode(self->catalog)->level < CLUSTER_LEVEL_GROUPS && self->peers->node_count > 1;
-    static const char of_amqp[] =
-        "AMQP needs level 6. When all nodes have this version: adminctl cluster upgrade";
-    bool lacks_queues = self->settings->amqp.is_enabled && self->peers->node_count > 1 &&
-                        catalog_mode(self->catalog)->level < CLUSTER_LEVEL_QUEUES;
-    if (lacks_level && self->has_new_nodes) {
-        log_warn("the cluster has level 2", "problem=\"%s\" action=\"they are refused\"", problem);
-    }
-    return lacks_level ? problem : lacks_queues ? of_amqp : "";
-}
-
 static void frontd_catalog_changed(struct frontd *self)
 {
     if (!catalog_is_known(self->catalog)) {
         return;
     }
-    if (!self->is_ready) {
+    /* A leader of this version raises an old level in a moment, so wait for that at the start. */
+    bool has_old_level = catalog_has_old_level(self->catalog);
+    if (!self->is_ready && !(has_old_level && frontd_is_starting(self))) {
         self->is_ready = true;
         self->ready_ms = loop_now_ms(self->loop);
         log_info("the catalogue is known", "revision=%" PRIu64 " streams=%zu groups=%zu",
@@ -164,8 +149,10 @@ static void frontd_catalog_changed(struct frontd *self)
         daemon_ready(self->context);
     }
     bus_require_level(self->bus, catalog_mode(self->catalog)->level);
-    const char *level_problem = self->ports != NULL ? gateway_check_level(self) : "";
-    daemon_warn(self->context, auth_is_unconfirmed(self) ? AUTH_UNCONFIRMED : level_problem);
+    const char *level_problem = has_old_level ? OLD_LEVEL_REFUSAL : NULL;
+    daemon_warn(self->context,
+                auth_is_unconfirmed(self) ? AUTH_UNCONFIRMED : or_empty(level_problem));
+    away_set(self->away, AWAY_OLD_LEVEL, level_problem);
     away_set(self->away, AWAY_ON_HOLD,
              cluster_hold_is_at_least(catalog_mode(self->catalog), HOLD_RESTORE)
                  ? "the cluster is on hold after a recovery: see `adminctl cluster status`"
@@ -277,6 +264,8 @@ static void catalog_late(struct wheel_timer *timer, void *ud)
         kept_users_take(self);
         inlets_progress(self->inlets);
         conn_set_retry(self->conns);
+    } else if (catalog_has_old_level(self->catalog)) {
+        frontd_catalog_changed(self); /* the wait for a higher level is over */
     }
 }
 

@@ -93,6 +93,22 @@ uint64_t catalog_revision(const struct catalog *self);
 
 const struct cluster_mode *catalog_mode(const struct catalog *self);
 
+/* Has the cluster reached this level? False until the catalogue has arrived. */
+static inline bool catalog_has_level(const struct catalog *self, uint32_t level)
+{
+    return catalog_mode(self)->level >= level;
+}
+
+/* Is the cluster known to be below the lowest level at which this version serves clients? Then
+ * frontd serves only what the `cluster` commands need. */
+static inline bool catalog_has_old_level(const struct catalog *self)
+{
+    return !catalog_has_level(self, CLUSTER_LEVEL_SIX) && catalog_is_known(self);
+}
+#define OLD_LEVEL_REFUSAL                                                                          \
+    "old_level: the data is below level 6. Run `adminctl cluster upgrade`, or upgrade a "          \
+    "majority of the nodes"
+
 const struct rosters *catalog_rosters(const struct catalog *self);
 
 /* The users of the cluster; never NULL. */

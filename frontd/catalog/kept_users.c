@@ -21,8 +21,7 @@
 #include "frontd/catalog/catalog.h"
 
 enum { MARK_SIZE = 8, HEAD_SIZE = MARK_SIZE + 4, NAME_SIZE = 32 };
-/* The second is for level 3, which compares tables by another checksum. */
-static const char MARKS[2][MARK_SIZE + 1] = {"RGUSERS1", "RGUSERS2"};
+static const char MARK[MARK_SIZE + 1] = "RGUSERS2";
 
 static void file_name(const struct frontd *frontd, char name[NAME_SIZE])
 {
@@ -49,12 +48,11 @@ static int remove_others(const char *dir, struct span head)
 static void file_write(const struct frontd *frontd, struct span table)
 {
     const char *dir = frontd->settings->daemon.run_dir;
-    bool is_level_3 = catalog_mode(frontd->catalog)->level > CLUSTER_LEVEL_OLDEST;
     LOCAL_BUF(content);
     char name[NAME_SIZE];
     file_name(frontd, name);
     if (table.size != 0) {
-        buf_append(&content, span_make(MARKS[is_level_3], MARK_SIZE));
+        buf_append(&content, span_make(MARK, MARK_SIZE));
         bytes_put_u32(buf_reserve(&content, 4), crc32c_extend(0, table));
         buf_advance(&content, 4);
         buf_append(&content, table);
@@ -84,27 +82,21 @@ void kept_users_remove(const struct frontd *frontd)
     file_write(frontd, (struct span){0});
 }
 
-static bool has_mark(const struct buf *content, size_t index)
-{
-    return span_is(span_make(content->data, MARK_SIZE), MARKS[index]);
-}
-
 /* Put the table into the catalogue. `more` says that other changes follow, so the catalogue does
  * not count as complete. */
-static int table_use(const struct frontd *frontd, struct span table, bool is_level_3)
+static int table_use(const struct frontd *frontd, struct span table)
 {
     LOCAL_BUF(changes);
     pb_append_varint(&changes, CATALOG_CHANGES__MORE, 1);
     pb_append_bytes(&changes, CATALOG_CHANGES__USERS, table);
     int result = catalog_apply(frontd->catalog, buf_span(&changes));
-    if (result == 0 && is_level_3) {
-        pb_append_varint(&changes, CATALOG_CHANGES__USERS_CHECKSUM,
-                         users_checksum(catalog_users(frontd->catalog)));
+    if (result != 0) {
+        return result;
     }
-    if (result == 0) {
-        freshness_apply(frontd->freshness, buf_span(&changes));
-    }
-    return result;
+    pb_append_varint(&changes, CATALOG_CHANGES__USERS_CHECKSUM,
+                     users_checksum(catalog_users(frontd->catalog)));
+    freshness_apply(frontd->freshness, buf_span(&changes));
+    return 0;
 }
 
 /* Get the table from the file. If the file cannot be used, returns the reason, else NULL. */
@@ -119,7 +111,7 @@ static const char *file_read(int dir_fd, const char *name, struct buf *content,
     if (info.st_uid != geteuid() || (info.st_mode & 077) != 0) {
         return "others own it or may use it";
     }
-    if (content->size < HEAD_SIZE || (!has_mark(content, 0) && !has_mark(content, 1))) {
+    if (content->size < HEAD_SIZE || !span_begins_with(buf_span(content), span_of(MARK))) {
         return "it is no file of this version of frontd";
     }
     *ret_table = span_make(content->data + HEAD_SIZE, content->size - HEAD_SIZE);
@@ -138,7 +130,7 @@ void kept_users_take(const struct frontd *frontd)
     file_name(frontd, name);
     if (dir_fd >= 0 && fs_has_file(dir_fd, name)) {
         const char *problem = file_read(dir_fd, name, &content, &table);
-        if (problem == NULL && table_use(frontd, table, has_mark(&content, 1)) != 0) {
+        if (problem == NULL && table_use(frontd, table) != 0) {
             problem = "it is damaged";
         }
         if (problem == NULL) {

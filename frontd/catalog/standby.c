@@ -75,8 +75,7 @@ static void try_next_node(struct standby *self)
 
 static bool is_possible(const struct standby *self)
 {
-    return catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR &&
-           bus_next_node(self->frontd->bus, 0) != 0;
+    return bus_next_node(self->frontd->bus, 0) != 0;
 }
 
 bool standby_is_expected(const struct standby *self)

@@ -1,6 +1,6 @@
 /* standby: finds a working raftd for a gateway whose own raftd hangs, is down, or does not reach the
  * catalogue's leader. Railgun's libraries turn to another node in that case, but Kafka's clients
- * stay with their coordinator and their controller, and AMQP's with their node. Needs level 4. */
+ * stay with their coordinator and their controller, and AMQP's with their node. */
 #ifndef FRONTD_CATALOG_STANDBY_H
 #define FRONTD_CATALOG_STANDBY_H
 

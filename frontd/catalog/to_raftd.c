@@ -25,7 +25,6 @@ enum {
     WATCH_AGAIN_MS = 1000,
     WATCH_SOON_MS = 50,
     WHEN_MS_MAX = 5000, /* longest wait for a revision */
-    LEVEL_AGAIN_MS = 1000,
 };
 
 struct to_raftd {
@@ -45,11 +44,7 @@ struct to_raftd {
     uint64_t refresh_asked;
     uint64_t refresh_wanted;
     uint64_t refresh_done;
-    bool is_level_asked; /* the request to raise the level is open */
-    uint32_t level_wanted;
-    int level_error;         /* why the last one has not raised it */
-    uint64_t level_again_ms; /* no new one before this time */
-    struct list waiting;     /* held requests, linked by of_queue */
+    struct list waiting; /* held requests, linked by of_queue */
     struct wheel_timer waiting_timer;
 };
 
@@ -262,52 +257,6 @@ bool to_raftd_has_caught_up(struct to_raftd *self, uint64_t *mark)
 bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark)
 {
     return !self->has_others || to_raftd_has_caught_up(self, mark);
-}
-
-/* --- the level of a node that is alone --- */
-
-static void level_end(struct request *request)
-{
-    struct to_raftd *self = request->frontd->raftd;
-    if (self != NULL) { /* else it is shutting down */
-        self->is_level_asked = false;
-        self->level_again_ms = loop_now_ms(self->frontd->loop) + LEVEL_AGAIN_MS;
-        self->events.on_change(self->frontd);
-    }
-}
-
-static void level_answered(struct request *request, enum bus_outcome outcome,
-                           const struct bus_message *reply)
-{
-    struct to_raftd *self = request->frontd->raftd;
-    int error = outcome == BUS_OK ? reply->status : ERR_NO_QUORUM;
-    if (self == NULL) {
-        return;
-    }
-    self->level_error = error == 0 || error == ERR_UNSUPPORTED ? ERR_UNSUPPORTED : ERR_NO_QUORUM;
-    request->resume = level_end;
-    to_raftd_when(self, request, error == 0 ? ensure_ok_view(reply->meta).revision : 0);
-}
-
-int to_raftd_raise_level(struct to_raftd *self, uint32_t level)
-{
-    if (loop_now_ms(self->frontd->loop) < self->level_again_ms && level <= self->level_wanted) {
-        return self->level_error;
-    }
-    if (self->is_level_asked || !to_raftd_has_room(self)) {
-        return ERR_AGAIN;
-    }
-    struct request *request = frontd_request_new(self->frontd, level_answered);
-    LOCAL_BUF(meta); /* an Ensure that changes nothing; its version is the level */
-    VIEW_WRITE(&meta, catalog_ensure, WITH(namespace_, span_of("default")),
-               WITH_MESSAGE(ensure, ensure, WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
-                            WITH(name, span_of("level")), .version = level,
-                            WITH(mode, RAILGUN__ENSURE__MODE__MODE_CHECK)),
-               .for_transactions = true);
-    self->is_level_asked = true;
-    self->level_wanted = level;
-    to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, buf_span(&meta));
-    return ERR_AGAIN;
 }
 
 /* --- the watch --- */

@@ -44,10 +44,6 @@ bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark);
 /* The same, but it also asks on a node that is alone, whose other frontds create groups. */
 bool to_raftd_has_caught_up(struct to_raftd *self, uint64_t *mark);
 
-/* Let the raftd of a node that is alone raise its level. Returns ERR_AGAIN: let the frame wait, its
- * handler is called again; or ERR_UNSUPPORTED or ERR_NO_QUORUM if that has just failed. */
-int to_raftd_raise_level(struct to_raftd *self, uint32_t level);
-
 /* Handle bus events. They return false if the link does not lead to a raftd. */
 bool to_raftd_on_up(struct to_raftd *self, const struct bus_link *link);
 bool to_raftd_on_down(struct to_raftd *self, const struct bus_link *link);

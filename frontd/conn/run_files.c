@@ -8,17 +8,15 @@
 
 enum { INSTANCES_MAX = 64 }; /* the largest value of the key `instance` */
 
-/* Does this file, written by a frontd, contain our port? Its text is the port, or ends with
- * ":PORT". */
-static bool file_names_port(const struct run_files *self, uint64_t instance, const char *kind,
-                            uint64_t wanted)
+/* Does the address file of the frontd with this instance number end with ":PORT"? */
+static bool file_names_port(const struct run_files *self, uint64_t instance, uint64_t wanted)
 {
     const struct settings *settings = self->frontd->settings;
     char text[ADDRESS_TEXT_SIZE + 1];
     uint64_t port = 0;
     LOCAL_BUF(path);
-    buf_printf(&path, "%s/frontd-%" PRIu64 ".%s%s", settings->daemon.run_dir, instance,
-               self->prefix, kind);
+    buf_printf(&path, "%s/frontd-%" PRIu64 ".%saddress", settings->daemon.run_dir, instance,
+               self->prefix);
     FILE *file = fopen(buf_text(&path), "re");
     bool is_ours = false;
     if (file != NULL && fgets(text, sizeof(text), file) != NULL) {
@@ -33,14 +31,11 @@ static bool file_names_port(const struct run_files *self, uint64_t instance, con
     return is_ours;
 }
 
-/* Older versions write only the port file. */
 bool run_files_share_port(const struct run_files *self, uint64_t port)
 {
     bool is_ours = false;
     for (uint64_t i = 0; i < INSTANCES_MAX && !is_ours; i++) {
-        is_ours =
-            i != self->frontd->settings->daemon.instance &&
-            (file_names_port(self, i, "address", port) || file_names_port(self, i, "port", port));
+        is_ours = i != self->frontd->settings->daemon.instance && file_names_port(self, i, port);
     }
     return is_ours;
 }

@@ -79,7 +79,7 @@ static int check_account(const struct nkey_proof *self, const struct session *se
         return is_good ? 0 : ERR_AUTH_FAILED;
     }
     if (!creds->is_scoped ||
-        (catalog_mode(catalog)->level < CLUSTER_LEVEL_SEVEN &&
+        (!catalog_has_level(catalog, CLUSTER_LEVEL_SEVEN) &&
          rules_have(users_rules(catalog_users(catalog), user), RULES_SUBJECT))) {
         return 0;
     }

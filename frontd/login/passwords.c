@@ -270,7 +270,7 @@ static bool proves_token(const struct attempt *self, struct proved *proved)
     buf_printf(&proved->why, "SCRAM for user %s: %s", user->name,
                has_verifiers         ? "the token is wrong, expired or revoked"
                : user->n_tokens == 0 ? "it needs a password or a token"
-                                     : "it needs a new token, made at level 4");
+                                     : "its tokens are too old for SCRAM: it needs a new token");
     return false;
 }
 

@@ -156,7 +156,7 @@ static int list(struct session *self, const struct frame_view *view, const Railg
     size_t count = 0;
     size_t done = 0;
     if (is_users && request->user != NULL && users_find(users, span_of(request->user)) == NULL) {
-        return session_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
+        return frame_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
     const char **names = list_names(users, request, &count);
     for (; done < count && (request->after == NULL || body.size < PAGE_BYTES); done++) {
@@ -173,12 +173,12 @@ static int list(struct session *self, const struct frame_view *view, const Railg
     }
     mem_free(names);
     if (done == 0 && count != 0) {
-        return session_refuse(self, view, ERR_TOO_LARGE,
-                              "a user does not fit into limits.frame: raise it in frontd.conf");
+        return frame_refuse(self, view, ERR_TOO_LARGE,
+                            "a user does not fit into limits.frame: raise it in frontd.conf");
     }
     if (done < count && request->after == NULL) {
-        return session_refuse(self, view, ERR_TOO_LARGE,
-                              "the list does not fit into limits.frame: use a newer adminctl");
+        return frame_refuse(self, view, ERR_TOO_LARGE,
+                            "the list does not fit into limits.frame: ask for pages with `after`");
     }
     VIEW_WRITE(&body, access_ok, .more = done < count);
     return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
@@ -222,10 +222,10 @@ static int tell_whether(struct session *self, const struct frame_view *view,
         rules_read_wish(span_of_field(question->verb), span_of_field(question->resource), &wish);
     LOCAL_BUF(body);
     if (reason != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, reason);
+        return frame_refuse(self, view, ERR_BAD_REQUEST, reason);
     }
     if (name != NULL && user == NULL) {
-        return session_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
+        return frame_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
     struct rules *rules =
         user != NULL ? users_rules(catalog_users(self->frontd->catalog), user) : NULL;
@@ -234,8 +234,8 @@ static int tell_whether(struct session *self, const struct frame_view *view,
         rules, self->frontd->catalog,
         user != NULL ? span_of_field(user->namespace_) : self->namespace_, false};
     if (wish.kind == RULES_SUBJECT && !rules_have(rules, RULES_SUBJECT)) {
-        return session_refuse(self, view, ERR_BAD_REQUEST,
-                              "the user has no subject: rules: ask about a topic or a stream");
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "the user has no subject: rules: ask about a topic or a stream");
     }
     enum rules_reach reach = reach_of(named, verbs, &wish, &reason);
     bool is_allowed = reach != RULES_NONE;
@@ -375,11 +375,25 @@ static int access_change(struct session *self, const struct frame_view *view,
     return 0;
 }
 
-/* A raftd of an earlier release would call them invalid. */
-static bool has_new_rules(const Railgun__Access *change)
+/* Check a binding that has the JWT of a NATS account. Returns 0 or FRAME_ANSWERED. */
+static int check_account(struct session *self, const struct frame_view *view,
+                         const Railgun__UserBinding *binding)
 {
-    const Railgun__User user = {MESSAGE(user), .rules = change->rules, .n_rules = change->n_rules};
-    return rules_need_level_5(user.rules, user.n_rules) && rules_problem(&user) == NULL;
+    const struct catalog *catalog = self->frontd->catalog;
+    const char *problem =
+        creds_account_problem(span_of(binding->account), span_or_empty(binding->name));
+    if (problem != NULL) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
+    }
+    if (!catalog_is_known(catalog)) {
+        return frame_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
+    }
+    if (!catalog_has_level(catalog, CLUSTER_LEVEL_SEVEN)) {
+        return frame_refuse(self, view, ERR_UNSUPPORTED,
+                            BINDING_OF_LEVEL_7 " needs level 7. When all nodes have this "
+                                               "version, run `adminctl cluster upgrade`");
+    }
+    return 0;
 }
 
 int handle_access(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
@@ -392,37 +406,20 @@ int handle_access(struct session *self, const struct frame_view *view, const Rai
     if (asks_whether && access->user == NULL) {
         return tell_whether(self, view, access);
     }
-    if (!auth_allows(self, view, ACCESS_ROOT)) {
-        return 0; /* the request was refused and answered */
+    if (auth_require_verb(self, view, ACCESS_ROOT) != 0) {
+        return FRAME_ANSWERED;
     }
     int result = auth_users_known(self->frontd);
     if (result != 0) {
         return result == ERR_AGAIN ? result
-                                   : session_refuse(self, view, result, "raftd is not reachable");
+                                   : frame_refuse(self, view, result, "raftd is not reachable");
     }
     if (access->op == RAILGUN__ACCESS__OP__USERS || access->op == RAILGUN__ACCESS__OP__QUOTAS) {
         return list(self, view, access);
     }
-    if (self->frontd->peers->node_count > 1 && users_need_level_6(access) &&
-        session_need_level_of(self, view, CLUSTER_LEVEL_QUEUES, USERS_OF_LEVEL_6) != 0) {
-        return 0; /* refused and answered */
-    }
-    if (self->frontd->peers->node_count > 1 && has_new_rules(access)) {
-        result = session_need_level_of(self, view, CLUSTER_LEVEL_FIVE,
-                                       "a user with over 16 rules, a prefix, txn: or subject:");
-        if (result != 0) {
-            return result > 0 ? 0 : result;
-        }
-    }
-    if (access->binding != NULL && access->binding->account != NULL) {
-        const char *problem = creds_account_problem(span_of(access->binding->account),
-                                                    span_or_empty(access->binding->name));
-        result = problem != NULL
-                     ? session_refuse_step(self, view, ERR_BAD_REQUEST, problem)
-                     : session_need_level_of(self, view, CLUSTER_LEVEL_SEVEN, BINDING_OF_LEVEL_7);
-        if (result != 0) {
-            return result > 0 ? 0 : result;
-        }
+    if (access->binding != NULL && access->binding->account != NULL &&
+        check_account(self, view, access->binding) != 0) {
+        return FRAME_ANSWERED;
     }
     return asks_whether ? tell_whether(self, view, access) : access_change(self, view, access);
 }

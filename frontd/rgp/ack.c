@@ -85,19 +85,19 @@ static int consumer_pass(struct session *self, const struct frame_view *view, ui
     struct request *request = NULL;
     bool is_sync = done == sync_done;
     if (channel == NULL) {
-        return session_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
+        return frame_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
     }
     if (deferred_is_needed(channel)) {
         return deferred_add(channel, view,
                             view->field == RAILGUN__FRAME__BODY_ACK ? handle_ack : handle_extend);
     }
     if (channel->logd == NULL) {
-        (void) session_refuse(self, view, ERR_TIMEOUT,
-                              "logd restarted: what was delivered before comes again");
+        int result = frame_refuse(self, view, ERR_TIMEOUT,
+                                  "logd restarted: what was delivered before comes again");
         if (is_sync) {
             comeback_sync_refused(channel);
         }
-        return 0;
+        return result;
     }
     if (!upstream_has_session_room(channel->logd)) {
         return ERR_AGAIN;
@@ -130,7 +130,7 @@ int handle_ack(struct session *self, const struct frame_view *view, struct paylo
         return ERR_PROTOCOL;
     }
     if (ack.moved.count != 0 && !self->has_marked_corrs) { /* logd would store each of them */
-        return session_refuse(self, view, ERR_DENIED, "moved: only the relay of AMQP may say so");
+        return frame_refuse(self, view, ERR_DENIED, "moved: only the relay of AMQP may say so");
     }
     to_logd_flush(self); /* the client's earlier publishes may be the results of these messages */
     if (view->corr != 0) {
@@ -187,20 +187,17 @@ int handle_pull(struct session *self, const struct frame_view *view, struct payl
     }
     struct channel *channel = session_find_consumer(self, view->channel);
     if (channel == NULL) {
-        return session_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
+        return frame_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
     }
     if (view->corr == 0 || session_corr_is_open(self, view->corr) || channel->pull != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST,
-                              "a Pull needs a free corr, and the last one must be answered");
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "a Pull needs a free corr, and the last one must be answered");
     }
-    int result = session_need_level(self, view, "Pull");
-    if (result == 0) {
-        credit_grant(&channel->credit, credit.messages,
-                     credit_bytes_granted(credit.messages, credit.has_bytes, credit.bytes));
-        channel_touch(channel);
-        pull_begin(channel, view->corr, pull_view(view->body).wait_ms);
-    }
-    return result;
+    credit_grant(&channel->credit, credit.messages,
+                 credit_bytes_granted(credit.messages, credit.has_bytes, credit.bytes));
+    channel_touch(channel);
+    pull_begin(channel, view->corr, pull_view(view->body).wait_ms);
+    return 0;
 }
 
 /* Reports on messages that are held under a lease. The stream's leader keeps the leases, so any
@@ -217,7 +214,7 @@ int handle_settle(struct session *self, const struct frame_view *view, struct pa
     struct settle_view settle = settle_view(view->body);
     (void) owner;
     if (view->body.size > SETTLE_BYTES_MAX) {
-        return session_refuse(self, view, ERR_TOO_LARGE, "too many receipts, or a long reason");
+        return frame_refuse(self, view, ERR_TOO_LARGE, "too many receipts, or a long reason");
     }
     int result = scan_check(view->body, &railgun__settle__descriptor, NULL);
     if (result != 0) {

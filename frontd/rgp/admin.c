@@ -389,7 +389,7 @@ static const char *choose(struct admin *self, const struct session *session,
                       "undelete --id` or `adminctl stream delete --now --id`";
 }
 
-/* Returns like a step of a handler. Nothing begins unless the client may change all partitions. */
+/* Check that the client may change each partition, before any is changed. Returns a frame result. */
 static int check_parts(struct admin *self, struct session *session, const struct frame_view *view)
 {
     int result = 0;
@@ -404,19 +404,19 @@ static int check_parts(struct admin *self, struct session *session, const struct
                                                         span_of(self->group))
                                   : NULL;
         if (problem != NULL) {
-            result = session_refuse_step(session, view, ERR_DIFFERS, problem);
+            result = frame_refuse(session, view, ERR_DIFFERS, problem);
         }
     }
     return result;
 }
 
-/* Returns like a step of a handler. */
+/* Check that the request may cover all `count` partitions. Returns 0 or FRAME_ANSWERED. */
 static int check_scope(struct session *session, const struct frame_view *view,
                        const struct head *head, uint32_t count)
 {
     const char *name = STR_ESCAPE(NAME_SIZE_MAX + 1, head->name);
     if (head->needs_one != NULL) {
-        return session_refuse_step(
+        return frame_refuse(
             session, view, ERR_BAD_REQUEST,
             STR_FORMAT(1024,
                        "'%s' has %u partitions, and %s needs one of them: name it as %s._p0 to "
@@ -424,7 +424,7 @@ static int check_scope(struct session *session, const struct frame_view *view,
                        name, count, head->needs_one, name, name, count - 1));
     }
     if (head->destroys && head->scope != RAILGUN__SCOPE__SCOPE_ALL) {
-        return session_refuse_step(
+        return frame_refuse(
             session, view, ERR_BAD_REQUEST,
             STR_FORMAT(1024,
                        "'%s' has %u partitions, and this cannot be undone: set all_partitions, or "
@@ -463,10 +463,10 @@ static int begin(struct session *session, const struct frame_view *view,
     struct listed_topic topic = topic_of(session, stream);
     bool is_whole = head->scope != 0 && topic.count > 1 && topic.partition == 0;
     if (head->pin.size != 0 && !span_equal(head->pin, uuid_span(&stream->id))) {
-        return session_refuse(session, view, ERR_STREAM_CHANGED, NULL);
+        return frame_refuse(session, view, ERR_STREAM_CHANGED, NULL);
     }
     if (is_whole && check_scope(session, view, head, topic.count) != 0) {
-        return 0;
+        return FRAME_ANSWERED;
     }
     LOCAL_SECRET(unnamed);
     struct admin *self = MEM_NEW(struct admin);
@@ -483,7 +483,7 @@ static int begin(struct session *session, const struct frame_view *view,
         problem = "a partition is deleted, and would come back with its old position: undelete it "
                   "first, or seek in each of the others";
     }
-    int result = problem != NULL ? session_refuse_step(session, view, ERR_BAD_REQUEST, problem)
+    int result = problem != NULL ? frame_refuse(session, view, ERR_BAD_REQUEST, problem)
                                  : check_parts(self, session, view);
     if (result == 0) {
         result = errand_begin(&self->errand, session, view, first_step(self, stream), release);
@@ -524,21 +524,18 @@ static bool needs_errand(const struct session *session, uint32_t type, const str
            admin_kafka_problem(session, type, head->op, stream, head->group) != NULL;
 }
 
-bool admin_takes(struct session *session, const struct frame_view *view, int *ret_result)
+int admin_take(struct session *session, const struct frame_view *view)
 {
     const struct frontd *frontd = session->frontd;
     /* pushd always means one stream, and seeks to where a receiver says that it has got to. */
     if (session->is_on_errand || session->has_marked_corrs || session->mirror != NULL ||
         is_pushd(session)) {
-        return false;
+        return 0;
     }
     struct head head = head_of(view->field, view->body);
     bool is_known = catalog_is_known(frontd->catalog);
     if (!is_known && (head.scope != 0 || (view->field == BODY(DELETE) && head.group.size != 0))) {
-        *ret_result = frontd_is_starting(frontd)
-                          ? ERR_AGAIN
-                          : session_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable");
-        return true;
+        return frame_await_catalog(session, view);
     }
     const struct catalog_stream *stream =
         view->field != BODY(UNDELETE) ? session_stream(session, head.name) : NULL;
@@ -546,18 +543,18 @@ bool admin_takes(struct session *session, const struct frame_view *view, int *re
         stream = catalog_find_deleted(frontd->catalog, session->namespace_, head.name);
     }
     if (stream == NULL || !needs_errand(session, view->field, &head, stream)) {
-        return false;
+        return 0;
     }
     /* Only now is it worth checking all bytes. The usual handler refuses malformed ones. */
     if (scan_check(view->body,
                    protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field)
                        ->descriptor,
                    NULL) != 0) {
-        return false;
+        return 0;
     }
     head.destroys |= view->field == BODY(ENSURE) && ensure_destroys(&head, view->body);
-    *ret_result = begin(session, view, view, &head, stream);
-    return true;
+    int result = begin(session, view, view, &head, stream);
+    return result != 0 ? result : FRAME_ANSWERED; /* the errand answers */
 }
 
 int handle_preview(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
@@ -577,8 +574,8 @@ int handle_preview(struct session *self, const struct frame_view *view, const Ra
     struct head head = head_of(request.field, request.body);
     if (all.has_ensure + all.has_delete_ + all.has_purge + all.has_group_control != 1 ||
         head.name.size == 0 || (all.has_group_control && head.op != OP(SEEK))) {
-        return session_refuse(self, view, ERR_BAD_REQUEST,
-                              "give one Ensure, Delete, Purge or seek of a stream or a group");
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "give one Ensure, Delete, Purge or seek of a stream or a group");
     }
     struct span real = topic_real_name(self->frontd->catalog, self->namespace_, head.name);
     if (real.size != head.name.size) {

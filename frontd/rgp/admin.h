@@ -12,9 +12,9 @@
 #include "frontd/rgp/errand.h"
 #include "frontd/rgp/handle.h"
 
-/* Take a frame that the client may send, if it is such a request. Returns false if its usual
- * handler will do. Otherwise *ret_result is like that of a session_handler_fn. */
-bool admin_takes(struct session *session, const struct frame_view *view, int *ret_result);
+/* Take over a frame that the client may send, if the frame is such a request. Returns a frame
+ * result: 0 if the frame's usual handler will do. */
+MUST_USE int admin_take(struct session *session, const struct frame_view *view);
 request_handler_fn handle_preview;
 
 /* --- only for the files admin*.c --- */

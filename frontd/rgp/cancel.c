@@ -55,17 +55,13 @@ static void cancel_done(struct request *request, enum bus_outcome outcome,
 static void lease_done(struct request *request, enum bus_outcome outcome,
                        const struct bus_message *reply)
 {
-    bool is_older = outcome == BUS_OK && reply->status == 0 && reply->meta.size == 0;
-    if (request->session != NULL &&
-        (is_older || (outcome == BUS_OK && reply->status == ERR_QUOTA))) {
+    if (request->session != NULL && outcome == BUS_OK && reply->status == ERR_QUOTA) {
         struct channel *channel = channels_find(request->frontd->channels, request->consumer);
         if (channel != NULL) {
             channel_remove(channel);
         }
-        session_send_error(request->session, request->channel, request->corr,
-                           is_older ? ERR_UNSUPPORTED : ERR_OVERLOADED,
-                           is_older ? "the node that leads the stream has no leases: upgrade it"
-                                    : "the group has too many leases");
+        session_send_error(request->session, request->channel, request->corr, ERR_OVERLOADED,
+                           "the group has too many leases");
         return;
     }
     cancel_done(request, outcome, reply);
@@ -134,7 +130,7 @@ static int cancel_leave(struct session *self, const struct frame_view *view,
                         struct channel *channel)
 {
     if (session_corr_is_open(self, view->corr)) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "corr is in use by an open request");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "corr is in use by an open request");
     }
     channel->is_leaving = true;
     channel->leave_corr = view->corr;
@@ -151,7 +147,7 @@ static int cancel_consumer(struct session *self, const struct frame_view *view,
     (void) owner;
     if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
         ((channel->sm.state == CHANNEL_DRAINING || channel->is_leaving) && cancel.drain)) {
-        return session_refuse(self, view, ERR_CHANNEL, "nothing is open on this channel");
+        return frame_refuse(self, view, ERR_CHANNEL, "nothing is open on this channel");
     }
     if (channel->is_queue && channel->corr == 0 && cancel.drain && cancel.drain_ms == 0 &&
         !cancel.lease && !(channel->consume.returns && conn_state(self->conn) == CONN_DRAINING)) {

@@ -281,16 +281,6 @@ static void log_change(const struct session *self, struct request *request,
     }
 }
 
-/* An older leader would ignore copy_rate. Returns like session_need_level_of. */
-static int need_level(struct session *self, const struct frame_view *view,
-                      const struct cluster_view *cluster)
-{
-    return cluster->op == OP(SET) && cluster_settings_view(cluster->settings).has_copy_rate &&
-                   catalog_is_known(self->frontd->catalog)
-               ? session_need_level_of(self, view, CLUSTER_LEVEL_FIVE, "copy_rate")
-               : 0;
-}
-
 int handle_cluster(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     struct request *request = NULL;
@@ -300,14 +290,14 @@ int handle_cluster(struct session *self, const struct frame_view *view, const Ra
     if (op == OP(CLOSE_CONNECTION)) {
         return describe_connections_close(self, view);
     }
-    if (!op_is(op, FOR_OPERATORS) && !auth_allows(self, view, ACCESS_ROOT)) {
-        return 0;
+    if (!op_is(op, FOR_OPERATORS) && auth_require_verb(self, view, ACCESS_ROOT) != 0) {
+        return FRAME_ANSWERED;
     }
     if (op == OP(RECOVER) && !self->is_owner &&
         (self->who.user != NULL || !limits_address_is_loopback(&self->address))) {
-        return auth_deny(self, view, NULL,
-                         "a token is not enough: run it on the machine of a node, as the "
-                         "node's user or with sudo");
+        return auth_refuse(self, view, NULL,
+                           "a token is not enough: run it on the machine of a node, as the "
+                           "node's user or with sudo");
     }
     uint32_t node = op == OP(REPAIR_STREAM) ? repair_view(cluster.repair).node : 0;
     if (node != 0) { /* this step of a repair is for the logd of that node (repair.proto) */
@@ -320,11 +310,7 @@ int handle_cluster(struct session *self, const struct frame_view *view, const Ra
         return ERR_AGAIN;
     }
     request_done_fn *done = op_is(op, AWAITS_EFFECT) ? effect_answer : session_pass_change;
-    int result = need_level(self, view, &cluster);
-    if (result != 0) {
-        return result > 0 ? 0 : result;
-    }
-    result = session_query(self, view, op == OP(STATUS) ? status_done : done, &request);
+    int result = session_query(self, view, op == OP(STATUS) ? status_done : done, &request);
     if (result != 0) {
         return result;
     }

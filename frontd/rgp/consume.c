@@ -205,19 +205,24 @@ static void consume_ensured(struct request *request, enum bus_outcome outcome,
     to_raftd_when(frontd->raftd, request, ok.revision);
 }
 
-/* Then a node that is alone lets raftd raise its level, together with the group's Ensure. */
-static bool lacks_level(const struct frontd *frontd, const Railgun__Consume *consume)
+/* Check the GroupSpec with which a consumer may create its group. Returns 0 or FRAME_ANSWERED. */
+static int check_spec(struct session *self, const struct frame_view *view,
+                      const Railgun__Consume *consume)
 {
-    return consume->transactional && catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS;
-}
-
-/* An earlier logd takes counts_remaining for both. */
-static int deadlines_need_level(struct session *self, const struct frame_view *view,
-                                const Railgun__Consume *consume)
-{
-    return consume->has_strict_deadlines && consume->strict_deadlines != consume->counts_remaining
-               ? session_need_level_of(self, view, CLUSTER_LEVEL_FIVE, "strict_deadlines")
-               : 0;
+    const Railgun__GroupSpec *spec = consume->spec;
+    if (spec == NULL) {
+        return 0;
+    }
+    if (spec_rights_check_dlq(self, view, consume->stream, consume->group, spec) != 0 ||
+        spec_rights_check_delivery(self, view, consume->stream, consume->group, spec) != 0) {
+        return FRAME_ANSWERED;
+    }
+    if (spec->queue || (spec->dlq != NULL && (span_of_field(spec->dlq->note).size != 0 ||
+                                              spec->dlq->ready_below != 0))) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "spec: only Ensure makes the group of a queue");
+    }
+    return 0;
 }
 
 int handle_consume(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
@@ -229,17 +234,14 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
     int error = 0;
     const char *problem = consume_problem(self, view, consume, text, sizeof(text), &error);
     if (problem != NULL) {
-        return session_refuse(self, view, error, problem);
+        return frame_refuse(self, view, error, problem);
     }
-    if (!spec_rights_allow_dlq(self, view, consume->stream, consume->group, consume->spec) ||
-        !spec_rights_allow_delivery(self, view, consume->stream, consume->group, consume->spec) ||
-        !spec_rights_allow_keys(self, view, consume->spec)) {
-        return 0;
+    if (check_spec(self, view, consume) != 0) {
+        return FRAME_ANSWERED;
     }
     int result = session_find_stream(self, view, span_of_field(consume->stream),
                                      span_make(consume->stream_id.data, consume->stream_id.len),
                                      ERR_NOT_FOUND, &stream);
-    result = result == 0 ? deadlines_need_level(self, view, consume) : result;
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     }
@@ -253,20 +255,17 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
         catalog_find_group(frontd->catalog, stream, span_of_field(consume->group));
     if (group == NULL &&
         !pushes_allow_member(self, stream, NULL, span_of_field(consume->consumer))) {
-        return session_refuse(self, view, ERR_NOT_FOUND, "no such push");
+        return frame_refuse(self, view, ERR_NOT_FOUND, "no such push");
     }
     if (group != NULL && readers_exclude(self, group->spec)) {
-        return session_refuse(self, view, ERR_DENIED,
-                              "a NATS client reads through this group: choose another name");
-    }
-    if (lacks_level(frontd, consume) && frontd->peers->node_count > 1) {
-        return session_refuse(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
+        return frame_refuse(self, view, ERR_DENIED,
+                            "a NATS client reads through this group: choose another name");
     }
     LOCAL_BUF(refusal);
     const struct consume_view asked = consume_view(view->body);
     if (consume_differs(self, &asked, group, &refusal)) {
         session_send_error_body(self, view->channel, view->corr, buf_span(&refusal));
-        return 0;
+        return FRAME_ANSWERED;
     }
     const struct catalog_group *model = find_model(self, stream, span_of_field(consume->group));
     LOCAL_BUF(body);
@@ -281,10 +280,9 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
                      credit_bytes_granted(credit->messages, credit->has_bytes, credit->bytes));
     }
     channel->is_ephemeral = group == NULL && memory_group_is_wanted(consume);
-    if (group != NULL && model != NULL && model->created_us < stream->created_us &&
-        !lacks_level(frontd, consume)) {
+    if (group != NULL && model != NULL && model->created_us < stream->created_us) {
         topic_pause_then_attach(channel, first_partition(self, stream));
-    } else if ((group != NULL && !lacks_level(frontd, consume)) || channel->is_ephemeral) {
+    } else if (group != NULL || channel->is_ephemeral) {
         channel_attach(channel);
     } else {
         LOCAL_BUF(spec);
@@ -294,8 +292,7 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
         take_settings(&spec, model);
         struct request *request = frontd_request_new(frontd, consume_ensured);
         request->consumer = channel->consumer;
-        ensure_group(self, request, stream->name, span_of_field(consume->group), buf_span(&spec),
-                     lacks_level(frontd, consume));
+        ensure_group(self, request, stream->name, span_of_field(consume->group), buf_span(&spec));
     }
     return 0;
 }

@@ -25,17 +25,13 @@ int wrap_group_control(struct session *self, const struct frame_view *view,
     Railgun__GroupControl *control = frame->group_control;
     struct span name = span_of_field(control->group);
     if (name.size == 0) {
-        return session_refuse_step(self, view, ERR_BAD_REQUEST, "which group?");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "which group?");
     }
     if (control->op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) { /* it has its own row and rights */
-        return session_refuse_step(self, view, ERR_BAD_REQUEST, "op: not valid");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "op: not valid");
     }
     if (control->op == RAILGUN__GROUP_CONTROL__OP__REPORT && !self->is_owner) {
-        return session_refuse_step(self, view, ERR_DENIED, "only pushd reports on a push");
-    }
-    if (control->report != NULL && control->report->answer != NULL &&
-        catalog_mode(self->frontd->catalog)->level < CLUSTER_LEVEL_FOUR) {
-        control->report->answer[0] = '\0'; /* an older frontd would show it to everybody */
+        return frame_refuse(self, view, ERR_DENIED, "only pushd reports on a push");
     }
     const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
     Railgun__LogGroupControl message = {MESSAGE(log_group_control), .has_group_id = group != NULL,
@@ -56,12 +52,12 @@ int wrap_dead_letters(struct session *self, const struct frame_view *view,
     Railgun__DeadLetters *ask = frame->dead_letters;
     const struct catalog_group *group = NULL;
     if (session_find_group(self, view, stream, span_of_field(ask->group), &group) != 0) {
-        return 1;
+        return FRAME_ANSWERED;
     }
     if (ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY && pushes_posts_batches(group)) {
-        return session_refuse_step(self, view, ERR_BAD_REQUEST,
-                                   "the receiver of this push takes records only in order: publish "
-                                   "the dead letter again");
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "the receiver of this push takes records only in order: publish "
+                            "the dead letter again");
     }
     Railgun__LogDeadLetters message = {MESSAGE(log_dead_letters), WITH(group_id, group->group_id),
                                        .ask = ask};
@@ -151,25 +147,30 @@ int handle_set_floor(struct session *self, const struct frame_view *view,
                               ? "note: at most 8 KiB"
                               : session_name_problem("group", group, text, sizeof(text));
     if (problem != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
     int result = session_find_stream(self, view, span_of_field(control->stream), (struct span){0},
                                      ERR_NOT_FOUND, &stream);
-    result = result == 0 ? session_need_level(self, view, "setting a floor") : result;
-    if (result == 0 && control->has_floor && would_be_overwritten(self, stream, group)) {
-        return session_refuse(self, view, ERR_DIFFERS,
-                              "the group has running Kafka members, which ignore a new floor: "
-                              "pause the group, set the floor, and resume the group");
+    if (result != 0) {
+        return result;
     }
-    result = result == 0 && control->transaction != NULL ? transact_admit(self, view) : result;
-    if (result == 0) {
-        result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
+    if (control->has_floor && would_be_overwritten(self, stream, group)) {
+        return frame_refuse(self, view, ERR_DIFFERS,
+                            "the group has running Kafka members, which ignore a new floor: "
+                            "pause the group, set the floor, and resume the group");
     }
-    bool is_new = result == 0 && catalog_find_group(self->frontd->catalog, stream, group) == NULL;
+    if (control->transaction != NULL && transact_admit(self, view) != 0) {
+        return FRAME_ANSWERED;
+    }
+    result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
+    if (result != 0) {
+        return result;
+    }
+    bool is_new = catalog_find_group(self->frontd->catalog, stream, group) == NULL;
     if (is_new && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    result = result == 0 ? session_query(self, view, session_pass_change, &request) : result;
+    result = session_query(self, view, session_pass_change, &request);
     if (result != 0) {
         return result;
     }
@@ -179,7 +180,7 @@ int handle_set_floor(struct session *self, const struct frame_view *view,
     if (is_new) {
         struct request *ensure = frontd_request_new(self->frontd, group_ensured);
         ensure->ud = request;
-        ensure_group(self, ensure, stream->name, group, span_of(""), false);
+        ensure_group(self, ensure, stream->name, group, span_of(""));
     } else {
         floor_ask(request);
     }

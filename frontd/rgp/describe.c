@@ -202,8 +202,8 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
     return count;
 }
 
-/* Append a LogGroupRef. `group` is NULL for a group that may be in memory only. Returns 0, or 1 if
- * the request was refused and answered. */
+/* Append a LogGroupRef. `group` is NULL for a group that may be in memory only. Returns 0 or
+ * FRAME_ANSWERED. */
 static int group_ref(struct session *self, const struct frame_view *view,
                      const struct catalog_stream *stream, const struct catalog_group *group,
                      struct span name, struct buf *out)
@@ -216,8 +216,12 @@ static int group_ref(struct session *self, const struct frame_view *view,
     if (freshness_is_stuck(freshness) && freshness_lacks_stream(freshness, stream->log_group)) {
         return session_find_group(self, view, stream, name, &group); /* logd would deny a new one */
     }
+    if (name.size == 0) { /* not frame_refuse: even a newer catalogue has no such group */
+        session_send_refusal(self, view, ERR_NOT_FOUND, "no such group");
+        return FRAME_ANSWERED;
+    }
     pb_append_bytes(out, LOG_GROUP_REF__GROUP, name);
-    return name.size != 0 ? 0 : session_refuse_step(self, view, ERR_NOT_FOUND, "no such group");
+    return 0;
 }
 
 static void partitions_append(struct buf *out, const struct catalog_stream *stream)
@@ -317,26 +321,31 @@ int handle_describe(struct session *self, const struct frame_view *view,
     const Railgun__Describe *describe = frame->describe;
     struct span name = span_of_field(describe->name);
     Railgun__Kind kind = describe->kind;
-    if ((describe->ship || describe->check != 0) && !auth_allows(self, view, ACCESS_OPERATE)) {
-        return 0; /* answered */
+    bool is_cluster = kind == RAILGUN__KIND__KIND_CLUSTER;
+    bool needs_operator = describe->ship || describe->check != 0 || is_cluster ||
+                          kind == RAILGUN__KIND__KIND_NODE ||
+                          kind == RAILGUN__KIND__KIND_CONNECTIONS;
+    if (needs_operator && auth_require_verb(self, view, ACCESS_OPERATE) != 0) {
+        return FRAME_ANSWERED;
     }
     if (kind == RAILGUN__KIND__KIND_STREAM || kind == RAILGUN__KIND__KIND_GROUP) {
         bool is_own = session_is_marked(self, view->corr, SESSION_CORR_OWN);
-        return is_own || auth_allows_look(self, view, name) ? describe_ask(self, view, describe)
-                                                            : 0;
+        if (!is_own && auth_require_look(self, view, name) != 0) {
+            return FRAME_ANSWERED;
+        }
+        return describe_ask(self, view, describe);
     }
-    bool is_cluster = kind == RAILGUN__KIND__KIND_CLUSTER;
     if (kind == RAILGUN__KIND__KIND_NODE || is_cluster) {
-        return auth_allows(self, view, ACCESS_OPERATE) ? describe_node(self, view, is_cluster) : 0;
+        return describe_node(self, view, is_cluster);
     }
     if (kind == RAILGUN__KIND__KIND_CONNECTIONS) {
-        return auth_allows(self, view, ACCESS_OPERATE) ? describe_connections(self, view) : 0;
+        return describe_connections(self, view);
     }
     if (kind == RAILGUN__KIND__KIND_EXCHANGE) {
         return describe_exchange(self, view, name);
     }
-    return session_refuse(self, view, ERR_BAD_REQUEST,
-                          "kind: stream, group, node or exchange is needed");
+    return frame_refuse(self, view, ERR_BAD_REQUEST,
+                        "kind: stream, group, node or exchange is needed");
 }
 
 int wrap_pending(struct session *self, const struct frame_view *view, const Railgun__Frame *frame,

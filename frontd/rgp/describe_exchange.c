@@ -159,15 +159,13 @@ static int describe_refuse(struct session *self, const struct frame_view *view, 
 {
     char text[128];
     if (error == ERR_BAD_REQUEST) {
-        return session_refuse(self, view, error,
-                              session_name_problem("exchange", name, text, sizeof(text)));
+        return frame_refuse(self, view, error,
+                            session_name_problem("exchange", name, text, sizeof(text)));
     }
     if (error == ERR_AGAIN) {
-        return frontd_is_starting(self->frontd)
-                   ? ERR_AGAIN
-                   : session_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
+        return frame_await_catalog(self, view);
     }
-    return session_refuse(self, view, error, error == ERR_NOT_FOUND ? "no such exchange" : NULL);
+    return frame_refuse(self, view, error, error == ERR_NOT_FOUND ? "no such exchange" : NULL);
 }
 
 int describe_exchange(struct session *self, const struct frame_view *view, struct span name)

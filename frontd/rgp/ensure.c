@@ -142,14 +142,15 @@ static bool makes_queue_keep(struct session *self, const Railgun__Ensure *ensure
                                ensure->stream->retention != retention));
 }
 
-static bool allow_change(struct session *self, const struct frame_view *view,
-                         const Railgun__Ensure *ensure, struct ensure_allowed *ret_allowed)
+/* Check the names of an Ensure, and the rights that its settings need. Returns 0 or FRAME_ANSWERED. */
+static int check_change(struct session *self, const struct frame_view *view,
+                        const Railgun__Ensure *ensure, struct ensure_allowed *ret_allowed)
 {
     char text[128];
     const char *problem =
         names_problem(ensure->kind, ensure->name, ensure->group, text, sizeof(text));
     if (problem != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, problem) != 0;
+        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
     struct rules_wish manage = {ACCESS_MANAGE, RULES_STREAM, span_of(ensure->name), {0}};
     if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
@@ -158,16 +159,17 @@ static bool allow_change(struct session *self, const struct frame_view *view,
     bool may_manage = ensure->kind == RAILGUN__KIND__KIND_EXCHANGE || auth_may(self, &manage) ||
                       session_is_marked(self, view->corr, SESSION_CORR_OWN);
     if (ensure->origins != NULL && !may_manage) { /* they would lock other users out */
-        return session_refuse(self, view, ERR_DENIED,
-                              "copying a stream of dead letters, or one under another name, "
-                              "needs the right manage") != 0;
+        return frame_refuse(self, view, ERR_DENIED,
+                            "copying a stream of dead letters, or one under another name, "
+                            "needs the right manage");
     }
-    if ((ensure->has_origin && !auth_allows(self, view, ACCESS_ROOT)) ||
-        !queue_rights_allow_ensure(self, view, ensure) ||
-        !spec_rights_allow_dlq(self, view, ensure->name, ensure->group, ensure->group_spec) ||
-        !spec_rights_allow_delivery(self, view, ensure->name, ensure->group, ensure->group_spec) ||
-        (!may_manage && !spec_rights_allow_change(self, view, ensure))) {
-        return false;
+    if ((ensure->has_origin && auth_require_verb(self, view, ACCESS_ROOT) != 0) ||
+        queue_rights_check_ensure(self, view, ensure) != 0 ||
+        spec_rights_check_dlq(self, view, ensure->name, ensure->group, ensure->group_spec) != 0 ||
+        spec_rights_check_delivery(self, view, ensure->name, ensure->group, ensure->group_spec) !=
+            0 ||
+        (!may_manage && spec_rights_check_change(self, view, ensure) != 0)) {
+        return FRAME_ANSWERED;
     }
     bool sets_fence = ensure->kind == RAILGUN__KIND__KIND_STREAM &&
                       ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK && ensure->stream != NULL &&
@@ -176,16 +178,17 @@ static bool allow_change(struct session *self, const struct frame_view *view,
                                ? session_stream(self, span_of(ensure->name))
                                : NULL;
     ret_allowed->hides_loss = !may_manage && ensure->allow_data_loss;
-    return true;
+    return 0;
 }
 
-/* The members of a Kafka group would escape a new rate. Later ones cannot join. */
-static bool allow_rate(struct session *self, const struct frame_view *view,
-                       const Railgun__Ensure *ensure)
+/* Refuse a new rate for a group with Kafka members, because they would escape the rate. Later Kafka
+ * members cannot join such a group. Returns 0 or FRAME_ANSWERED. */
+static int check_rate(struct session *self, const struct frame_view *view,
+                      const Railgun__Ensure *ensure)
 {
     const Railgun__GroupSpec *spec = ensure->group_spec;
     if (spec == NULL || spec->rate == 0 || spec->copied) {
-        return true;
+        return 0;
     }
     struct span name = span_of_field(ensure->group);
     const struct catalog_stream *stream = session_stream(self, span_of_field(ensure->name));
@@ -193,25 +196,24 @@ static bool allow_rate(struct session *self, const struct frame_view *view,
         stream != NULL ? catalog_find_group(self->frontd->catalog, stream, name) : NULL;
     if (stream == NULL || (group != NULL && group_spec_view(group->spec).rate != 0) ||
         describe_kafka_members(self->frontd, stream->namespace_, stream->name, name, NULL) == 0) {
-        return true;
+        return 0;
     }
-    return session_refuse(self, view, ERR_BAD_CONFIG,
-                          "rate: not for a Kafka consumer group, whose members fetch by offset. "
-                          "Use a share group") != 0;
+    return frame_refuse(self, view, ERR_BAD_CONFIG,
+                        "rate: not for a Kafka consumer group, whose members fetch by offset. "
+                        "Use a share group");
 }
 
-bool ensure_allow(struct session *self, const struct frame_view *view, Railgun__Ensure *ensure,
-                  struct buf *body, struct ensure_allowed *ret_allowed)
+int ensure_check(struct session *self, const struct frame_view *view, Railgun__Ensure *ensure,
+                 struct buf *body, struct ensure_allowed *ret_allowed)
 {
-    if (!mirrors_allow_ensure(self, view, ensure) ||
-        !spec_rights_allow_keys(self, view, ensure->group_spec) ||
-        !spec_rights_allow_subjects(self, view, ensure->stream)) {
-        return false;
+    if (mirrors_check_ensure(self, view, ensure) != 0 ||
+        spec_rights_check_subjects(self, view, ensure->stream) != 0) {
+        return FRAME_ANSWERED;
     }
     bool is_push = ensure->group_spec != NULL && ensure->group_spec->push != NULL;
-    if ((is_push && !pushes_allow_ensure(self, view, ensure)) ||
-        !allow_change(self, view, ensure, ret_allowed) || !allow_rate(self, view, ensure)) {
-        return false;
+    if ((is_push && pushes_check_ensure(self, view, ensure) != 0) ||
+        check_change(self, view, ensure, ret_allowed) != 0 || check_rate(self, view, ensure) != 0) {
+        return FRAME_ANSWERED;
     }
     ensure->allow_data_loss = ensure->allow_data_loss && !ret_allowed->hides_loss;
     ensure->has_as_stored = ensure->as_stored = ensure->as_stored || is_translator(self);
@@ -227,11 +229,8 @@ int handle_ensure(struct session *self, const struct frame_view *view, const Rai
 {
     LOCAL_SECRET(body);
     struct ensure_allowed allowed = {0};
-    if (queue_rights_raise_level(self, view->body) != 0) {
-        return ERR_AGAIN;
-    }
-    if (!ensure_allow(self, view, frame->ensure, &body, &allowed)) {
-        return 0;
+    if (ensure_check(self, view, frame->ensure, &body, &allowed) != 0) {
+        return FRAME_ANSWERED;
     }
     struct frame_view passed = *view;
     passed.body = buf_span(&body);
@@ -246,14 +245,10 @@ int handle_delete(struct session *self, const struct frame_view *view, const Rai
     const char *problem =
         names_problem(delete->kind, delete->name, delete->group, text, sizeof(text));
     if (problem != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
-    if (delete->has_unchanged_since &&
-        !spec_rights_allow_level(self, view, CLUSTER_LEVEL_QUEUES, "unchanged_since")) {
-        return 0;
-    }
-    if (!relay_guard_allows(self, view, delete)) {
-        return 0;
+    if (relay_guard_check(self, view, delete) != 0) {
+        return FRAME_ANSWERED;
     }
     bool is_guarded = delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;
     const struct catalog_stream *guarded =
@@ -271,15 +266,8 @@ int handle_undelete(struct session *self, const struct frame_view *view,
         struct undelete_view names = undelete_view(view->body);
         const struct rules_wish reads = {ACCESS_SUB, RULES_STREAM, names.name, {0}};
         const struct rules_wish creates = {ACCESS_ENSURE, RULES_STREAM, names.new_name, {0}};
-        if (!auth_allows_wish(self, view, &reads) || !auth_allows_wish(self, view, &creates)) {
-            return 0;
-        }
-        if (!catalog_is_known(self->frontd->catalog)) {
-            return session_refuse(self, view, ERR_NO_QUORUM, "this node is starting");
-        }
-        int result = session_need_level_of(self, view, CLUSTER_LEVEL_FIVE, "a new name");
-        if (result != 0) {
-            return result > 0 ? 0 : result;
+        if (auth_require(self, view, &reads) != 0 || auth_require(self, view, &creates) != 0) {
+            return FRAME_ANSWERED;
         }
     }
     return pass_to_raftd(self, view, &pass, effect_answer, NULL);
@@ -295,7 +283,7 @@ static bool has_model(const struct session *self, struct span stream, struct spa
 }
 
 void ensure_group(struct session *self, struct request *request, struct span stream,
-                  struct span group, struct span spec, bool for_transactions)
+                  struct span group, struct span spec)
 {
     struct rules_wish about = {ACCESS_CONSUME, RULES_STREAM, stream, group};
     LOCAL_BUF(room);
@@ -309,8 +297,7 @@ void ensure_group(struct session *self, struct request *request, struct span str
         .as_stored = is_translator(self) || has_model(self, stream, group),
     };
     LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, catalog_ensure, .namespace_ = self->namespace_, .ensure_view = &ensure,
-               .for_transactions = for_transactions);
+    VIEW_WRITE(&meta, catalog_ensure, .namespace_ = self->namespace_, .ensure_view = &ensure);
     audit_change(self, request, "change", &about, "a consumer's new group");
     to_raftd_ask(self->frontd->raftd, request, ENSURE.type, buf_span(&meta));
 }

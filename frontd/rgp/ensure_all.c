@@ -15,7 +15,6 @@
 #include "frontd/rgp/frames.h"
 #include "frontd/rgp/kinds.h"
 #include "frontd/session/audit.h"
-#include "frontd/session/queue_rights.h"
 
 enum { ENSURES_MAX = 10000 };
 
@@ -114,7 +113,7 @@ static void part_check(struct part *part, struct request *request, const struct 
         scan_drop_unknown(&ensure->base);
         result = frame_admit(session, view, kind);
     }
-    if (result != 0 || !ensure_allow(session, view, ensure, &body, &allowed)) {
+    if (result != 0 || ensure_check(session, view, ensure, &body, &allowed) != 0) {
         if (part->refusal.size == 0) {
             answer_error_body(&part->refusal, result == ERR_TOO_LARGE ? result : ERR_BAD_REQUEST,
                               NULL);
@@ -139,19 +138,6 @@ static void part_check(struct part *part, struct request *request, const struct 
     pb_append_bytes(passed, ENSURE_ALL__ENSURES, buf_span(&body));
 }
 
-/* Returns 0 or ERR_AGAIN. The parts are not checked yet, so rules are not enough. */
-static int raise_level(struct session *self, const struct frame_view *view,
-                       struct ensure_all_view all)
-{
-    bool may_raise = !all.dry_run && ((self->who.verbs & ACCESS_ENSURE) != 0 ||
-                                      session_is_marked(self, view->corr, SESSION_CORR_OWN));
-    int result = 0;
-    for (struct span one; may_raise && result == 0 && view_next_bytes(&all.ensures, &one);) {
-        result = queue_rights_raise_level(self, one);
-    }
-    return result;
-}
-
 int handle_ensure_all(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     (void) owner;
@@ -162,11 +148,10 @@ int handle_ensure_all(struct session *self, const struct frame_view *view, struc
         return ERR_PROTOCOL;
     }
     if (all.ensures.count > ENSURES_MAX) {
-        return session_refuse(self, view, ERR_TOO_LARGE, "ensures: at most 10,000");
+        return frame_refuse(self, view, ERR_TOO_LARGE, "ensures: at most 10,000");
     }
-    int result = raise_level(self, view, all) == 0 && to_raftd_has_room(raftd)
-                     ? session_query(self, view, ensure_all_done, &request)
-                     : ERR_AGAIN;
+    int result =
+        to_raftd_has_room(raftd) ? session_query(self, view, ensure_all_done, &request) : ERR_AGAIN;
     if (result != 0) {
         return result;
     }

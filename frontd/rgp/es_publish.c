@@ -139,8 +139,7 @@ static int publish_other(struct publish *self, const struct es_message *message)
         publish_wait(self, message);
         return 0;
     case ROUTES_BAD_TOPIC:
-        publish_bad(self, message->topic, ERR_BAD_REQUEST,
-                    routes_topic_problem(frontd, message->topic));
+        publish_bad(self, message->topic, ERR_BAD_REQUEST, topic_check(message->topic));
         return 0;
     case ROUTES_FOUND:
         if (route->error != 0 && !is_from_nats(self)) {
@@ -189,7 +188,7 @@ static int publish_walk(struct publish *self)
     const struct frontd *frontd = self->session->frontd;
     uint64_t own_max = self->session->outlet->message_bytes_max;
     struct es_limits limits =
-        message_limits(frontd, own_max != 0 ? own_max : frontd->settings->record_bytes_max,
+        message_limits(own_max != 0 ? own_max : frontd->settings->record_bytes_max,
                        self->session->outlet->checks_limits);
     struct es_message message;
     struct publish_run *last = NULL;
@@ -244,7 +243,7 @@ static int publish_refuse(const struct publish *self, int error, const char *det
     uint32_t count = publish_count(self->messages);
     self->exchange->counts.published += count;
     self->exchange->counts.refused += count;
-    return session_refuse(self->session, self->view, error, detail);
+    return frame_refuse(self->session, self->view, error, detail);
 }
 
 static int publish_refuse_bad(const struct publish *self)
@@ -377,7 +376,7 @@ static void publish_now(const struct publish *self)
         publish_answer(self, &matched);
     } else if (self->bad_reason != NULL) {
         struct span topic = topic_check(self->bad_topic) == NULL ? self->bad_topic : span_of("");
-        session_refuse_as_is(self->session, self->view, self->bad_error,
+        session_send_refusal(self->session, self->view, self->bad_error,
                              STR_FORMAT(400, "%.*s%s%s", (int) topic.size,
                                         (const char *) topic.data, topic.size != 0 ? ": " : "",
                                         self->bad_reason));
@@ -452,7 +451,7 @@ static int publish_step(struct session *session, const struct frame_view *view,
         return result;
     }
     if (result != 0) {
-        return session_refuse(session, view, result, exchanges_problem(result));
+        return frame_refuse(session, view, result, exchanges_problem(result));
     }
     publish.messages = span_after(frame.messages, inlet_memo(frontd)->done);
     session->refuses_echo = session_is_marked(session, view->corr, SESSION_CORR_NO_ECHO);
@@ -499,7 +498,7 @@ static void publish_late(struct session *session, const struct frame_view *view)
                                   : "another frontd accepts no more messages";
     }
     if (!session->is_dead) {
-        (void) session_refuse(session, view, error, detail);
+        session_send_refusal(session, view, error, detail);
     }
 }
 

@@ -97,8 +97,7 @@ static int return_all(struct session *session, struct exchange *exchange, struct
     struct inlet_memo *memo = inlet_memo(session->frontd);
     uint64_t bytes =
         max_u64(es_limits_default().message_bytes_max, session->frontd->settings->record_bytes_max);
-    struct es_limits limits =
-        message_limits(session->frontd, bytes, true); /* it may be from NATS */
+    struct es_limits limits = message_limits(bytes, true); /* it may be from NATS */
     struct span rest = span_after(messages, memo->done);
     struct es_message message;
     int result = 0;
@@ -138,7 +137,7 @@ static int return_step(struct session *session, const struct frame_view *view,
         return result;
     }
     if (result != 0) {
-        return session_refuse(session, view, result, exchanges_problem(result));
+        return frame_refuse(session, view, result, exchanges_problem(result));
     }
     result = return_all(session, exchange, frame.group, frame.messages, owner);
     exchanges_unref(exchanges, &exchange);
@@ -170,7 +169,7 @@ static void return_late(struct session *session, const struct frame_view *view)
             }
         }
     }
-    (void) session_refuse(session, view, ERR_NO_QUORUM, "no route in time");
+    session_send_refusal(session, view, ERR_NO_QUORUM, "no route in time");
 }
 
 int handle_es_return(struct session *self, const struct frame_view *view, struct payload *owner)

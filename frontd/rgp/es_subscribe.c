@@ -187,18 +187,6 @@ static bool subscribe_options(const struct session *self, const struct frame_vie
     return true;
 }
 
-static bool subscribe_sieve(const struct session *self, struct span matchers,
-                            struct subscription_options *options, struct problem *problem)
-{
-    options->sieve = sieve_new(self, options->number, matchers, options->group);
-    const char *reason = sieve_problem(options->sieve, self->frontd);
-    if (reason != NULL) {
-        sieve_destroy(&options->sieve);
-        return problem_set(problem, ERR_DENIED, "%s", reason);
-    }
-    return true;
-}
-
 static int subscribe_open(struct session *self, const struct frame_view *view,
                           const Railgun__EsSubscribe *subscribe)
 {
@@ -206,36 +194,25 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
     struct subscription_options options = {0};
     struct problem problem = {0};
     LOCAL_BUF(matchers);
-    int result = 0;
     if (view->corr == 0) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "this request needs a corr");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "this request needs a corr");
     }
     if (!subscribe_channel(self, view, &problem) ||
         !subscribe_options(self, view, subscribe, &options, &problem) ||
         !subscribe_matchers(self, subscribe, &matchers, &problem)) {
-        return session_refuse(self, view, problem.error, problem.text);
-    }
-    for (size_t i = 0; result == 0 && i < subscribe->n_matchers; i++) {
-        if (!topic_is_plain(span_of(subscribe->matchers[i])) &&
-            self->frontd->peers->node_count > 1 && /* a typo must not raise a lone node's level */
-            catalog_is_known(self->frontd->catalog)) { /* older routerds would refuse it */
-            result = session_need_level(self, view, "a matcher with such characters");
-        }
-    }
-    if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return frame_refuse(self, view, problem.error, problem.text);
     }
     struct span name = span_of(subscribe->exchange != NULL ? subscribe->exchange : "");
-    result = exchanges_ref(self->frontd->exchanges, self->namespace_, name, &exchange);
+    int result = exchanges_ref(self->frontd->exchanges, self->namespace_, name, &exchange);
     if (result != 0) {
         return result == ERR_AGAIN ? result
-                                   : session_refuse(self, view, result, exchanges_problem(result));
+                                   : frame_refuse(self, view, result, exchanges_problem(result));
     }
-    if (!subscribe_quota(self, exchange, &problem) ||
-        !subscribe_sieve(self, buf_span(&matchers), &options, &problem)) {
+    if (!subscribe_quota(self, exchange, &problem)) {
         exchanges_unref(self->frontd->exchanges, &exchange);
-        return session_refuse(self, view, problem.error, problem.text);
+        return frame_refuse(self, view, problem.error, problem.text);
     }
+    options.sieve = sieve_new(self, options.number, buf_span(&matchers), options.group);
     options.is_screened = name.size == 0 && screen_mark(self, &matchers);
     options.matchers = buf_span(&matchers);
     if (options.policy == SUBSCRIPTION_WAIT) {

@@ -49,7 +49,10 @@ static struct span frame_topic(const struct frame_view *view)
 
 static_assert(ES_PUBLISH__MESSAGES == REQUEST__MESSAGE, "frame_topic reads both");
 
-/* Read what a frame is about. Returns 0; 1 if that is no stream and no topic; or ERR_PROTOCOL. */
+enum { WISH_OTHER = 1 };
+
+/* Read what a frame is about. Returns 0; WISH_OTHER if that is neither a stream nor a topic; or
+ * ERR_PROTOCOL. */
 static int frame_wish(const struct frame_view *view, const struct frame_kind *kind,
                       struct rules_wish *ret_wish)
 {
@@ -57,7 +60,7 @@ static int frame_wish(const struct frame_view *view, const struct frame_kind *ki
     uint32_t what = RAILGUN__KIND__KIND_STREAM;
     int result = 0;
     if (kind->about == ABOUT_NOTHING) {
-        return 1;
+        return WISH_OTHER;
     }
     if (kind->about == ABOUT_TOPICS) {
         wish.kind = RULES_TOPIC;
@@ -84,11 +87,10 @@ static int frame_wish(const struct frame_view *view, const struct frame_kind *ki
         wish.name = span_of("#"); /* all */
     }
     *ret_wish = wish;
-    return result != 0 ? result : what == RAILGUN__KIND__KIND_EXCHANGE;
+    return result == 0 && what == RAILGUN__KIND__KIND_EXCHANGE ? WISH_OTHER : result;
 }
 
-/* May the client send this? Returns 0 if so, 1 if the frame was refused and answered, or
- * ERR_PROTOCOL. */
+/* Check the frame against the roles and the rules of the client. Returns a frame result. */
 static int frame_check(struct session *self, const struct frame_view *view,
                        const struct frame_kind *kind)
 {
@@ -97,24 +99,28 @@ static int frame_check(struct session *self, const struct frame_view *view,
         return 0;
     }
     int result = frame_wish(view, kind, &wish);
-    if (result == 0 && wish.kind == RULES_TOPIC && topic_is_inbox(wish.name)) {
+    if (result < 0) {
+        return result;
+    }
+    if (result == WISH_OTHER) {
+        bool has_rules = wish.kind == RULES_EXCHANGE && rules_have(self->who.rules, RULES_EXCHANGE);
+        return has_rules ? auth_require(self, view, &wish)
+                         : auth_require_verb(self, view, kind->verb);
+    }
+    if (wish.kind == RULES_TOPIC && topic_is_inbox(wish.name)) {
         return 0; /* the handler checks each topic */
     }
-    if (result == 0 && view->field == BODY(CONSUME) &&
+    if (view->field == BODY(CONSUME) &&
         readers_allow(self, wish.name, wish.group, consume_view(view->body).spec)) {
         return 0;
     }
     bool ends_group = view->field == BODY(DELETE) ||
                       (view->field == BODY(GROUP_CONTROL) &&
                        group_control_view(view->body).op == RAILGUN__GROUP_CONTROL__OP__END);
-    if (result == 0 && ends_group && !queue_rights_allow_end(self, view, wish.name, wish.group)) {
-        return 1;
+    if (ends_group && queue_rights_check_end(self, view, wish.name, wish.group) != 0) {
+        return FRAME_ANSWERED;
     }
-    if (result == 0 || (result > 0 && wish.kind == RULES_EXCHANGE &&
-                        rules_have(self->who.rules, RULES_EXCHANGE))) {
-        return !auth_allows_wish(self, view, &wish);
-    }
-    return result < 0 ? result : !auth_allows(self, view, kind->verb);
+    return auth_require(self, view, &wish);
 }
 
 /* For the audit log: "delete orders", "group_control orders@billing SEEK". */
@@ -189,10 +195,11 @@ static bool is_refused_after_removal(const struct session *self, const struct fr
 int frame_admit(struct session *self, const struct frame_view *view, const struct frame_kind *kind)
 {
     if (is_refused_after_removal(self, kind)) {
-        return session_refuse_step(self, view, ERR_DENIED, removal_reason(self->frontd->removal));
+        return frame_refuse(self, view, ERR_DENIED, removal_reason(self->frontd->removal));
     }
-    if ((self->mirror != NULL || kind->about == ABOUT_KIND) && !mirrors_allow_frame(self, view)) {
-        return 1;
+    if ((self->mirror != NULL || kind->about == ABOUT_KIND) &&
+        mirrors_check_frame(self, view) != 0) {
+        return FRAME_ANSWERED;
     }
     if (kind->verb != ACCESS_FREE && !session_is_marked(self, view->corr, SESSION_CORR_OWN) &&
         (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0 ||
@@ -202,7 +209,7 @@ int frame_admit(struct session *self, const struct frame_view *view, const struc
             return result;
         }
     }
-    return (kind->verb & (ACCESS_ENSURE | ACCESS_MANAGE)) != 0 && !seals_allow_frame(self, view);
+    return (kind->verb & (ACCESS_ENSURE | ACCESS_MANAGE)) != 0 ? seals_check_frame(self, view) : 0;
 }
 
 /* What a frame counts for a quota does not depend on the form of its batch. */
@@ -220,17 +227,19 @@ int session_take(struct session *self, const struct frame_view *view, struct pay
     const struct frame_kind *kind = frame_kind_of(view);
     if (kind == NULL) {
         /* Corr 0 gets no answer: an Error with corr 0 would close the connection. */
-        return session_refuse(self, view, ERR_UNKNOWN_FRAME, NULL);
+        return frame_refuse(self, view, ERR_UNKNOWN_FRAME, NULL);
     }
     int result = frame_admit(self, view, kind);
     /* quotas limit only publishes, replies and transactions */
     bool is_limited = self->quota != NULL && (kind->verb == ACCESS_PUB || kind->has_quota);
-    result = result == 0 && is_limited ? quotas_check_publish(self, view) : result;
-    if (result != 0) {
-        return result < 0 ? result : 0; /* above 0: the frame was refused and answered */
+    if (result == 0 && is_limited) {
+        result = quotas_check_publish(self, view);
     }
-    if (kind->has_scope && admin_takes(self, view, &result)) {
-        return result < 0 ? result : 0;
+    if (result == 0 && kind->has_scope) {
+        result = admin_take(self, view);
+    }
+    if (result != 0) {
+        return result;
     }
     uint64_t open = self->request_count;
     result =
@@ -243,12 +252,26 @@ int session_take(struct session *self, const struct frame_view *view, struct pay
     if (result >= 0 && is_limited) {
         quotas_published(self, frame_plain_bytes(view));
     }
-    return result < 0 ? result : 0;
+    return result;
 }
 
 static int session_admit(struct session *self, const struct frame_view *view)
 {
     return frame_admit(self, view, frame_kind_of(view));
+}
+
+/* Do logins or the `cluster` commands need this frame? Only such frames are served at an old level. */
+static bool is_for_cluster_commands(const struct frame_view *view)
+{
+    if (view->field == BODY(DESCRIBE)) {
+        uint32_t kind = describe_view(view->body).kind;
+        return kind == RAILGUN__KIND__KIND_NODE || kind == RAILGUN__KIND__KIND_CLUSTER;
+    }
+    if (view->field == BODY(ACCESS)) {
+        return access_view(view->body).op == RAILGUN__ACCESS__OP__WHOAMI;
+    }
+    return view->field == BODY(CLUSTER) || view->field == BODY(HELLO) ||
+           view->field == BODY(AUTH) || view->field == BODY(PING) || view->field == BODY(PONG);
 }
 
 int session_frame(void *ud, struct span frame, struct payload *owner)
@@ -267,7 +290,14 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
         conn_fail(self->conn, ERR_HELLO_REQUIRED, NULL);
         return 0;
     }
-    return partitions_frame(self, &view, owner, session_admit, session_take);
+    if (!catalog_has_old_level(self->frontd->catalog) || is_for_cluster_commands(&view)) {
+        result = partitions_frame(self, &view, owner, session_admit, session_take);
+    } else if (frontd_is_starting(self->frontd)) {
+        result = ERR_AGAIN; /* the catalogue's leader may be raising the level just now */
+    } else {
+        result = frame_refuse(self, &view, ERR_NO_QUORUM, OLD_LEVEL_REFUSAL);
+    }
+    return result == FRAME_ANSWERED ? 0 : result;
 }
 
 static void session_room(void *ud)

@@ -19,14 +19,16 @@ struct session *session_accept(struct frontd *frontd, int fd, const struct limit
 /* Like session_open, for the node's Unix socket: its clients may do everything. */
 bool session_open_owner(struct frontd *frontd, int fd, const struct limits_address *address,
                         const char *address_text);
-/* Handle a frame, without its length, as conn_events.on_frame says. For other protocols, which
- * must never call it from inside their outlet. */
+/* Handle a client's frame, without its length. The frames of all protocols pass here. Returns like
+ * conn_events.on_frame: 0 also for a frame that was refused. Never call it from inside an outlet. */
 int session_frame(void *session, struct span frame, struct payload *owner);
-/* Its last step, for a frame in which each name means one stream (partitions.h). */
+/* The last step of session_frame, for a frame in which each name means one stream (partitions.h):
+ * check rights and quotas, and call the frame's handler. */
 session_handler_fn session_take;
-/* Two steps of session_take, for a frame that is a part of another one. May the client send it?
- * Returns 0 if so, 1 if it was refused and answered, or ERR_PROTOCOL. */
-int frame_admit(struct session *self, const struct frame_view *view, const struct frame_kind *kind);
+/* Check that the client may send the frame. This function and frame_log are steps of session_take,
+ * and also serve frames that are parts of another frame. Returns a frame result. */
+MUST_USE int frame_admit(struct session *self, const struct frame_view *view,
+                         const struct frame_kind *kind);
 /* The session's newest request changes a stream, group or exchange: log who does this. */
 void frame_log(struct session *self, const struct frame_view *view, const struct frame_kind *kind);
 /* End the session as if its connection had closed, and return a new one on this connection, with

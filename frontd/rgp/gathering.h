@@ -14,12 +14,11 @@ struct gathering {
     void (*answer)(struct request *asker, struct span parts);
 };
 
-/* Start to gather. Returns 0; ERR_AGAIN; or 1 if the request was refused and answered. Call
- * gathering_part_over once for each part, and once after the last part was asked. Then `answer` is
- * called, unless the client has gone. */
-int gathering_begin(struct session *session, const struct frame_view *view,
-                    void (*answer)(struct request *asker, struct span parts),
-                    struct gathering **ret_gathering);
+/* Start to gather. Returns a frame result. After 0, call gathering_part_over once for each part,
+ * and once after the last part was asked. Then `answer` is called, unless the client has gone. */
+MUST_USE int gathering_begin(struct session *session, const struct frame_view *view,
+                             void (*answer)(struct request *asker, struct span parts),
+                             struct gathering **ret_gathering);
 /* Create a part, to be sent to a daemon. Its `done` must call gathering_part_over. */
 struct request *gathering_part(struct gathering *self, request_done_fn *done);
 /* May free the gathering. */

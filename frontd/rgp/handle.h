@@ -5,7 +5,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/es.h"
 
-#include "frontd/catalog/peers.h"
 #include "frontd/rgp/pass.h"
 
 /* Like a session_handler_fn, for a request that was decoded: frame->list is a Railgun__List, and so
@@ -13,15 +12,13 @@
 typedef int request_handler_fn(struct session *self, const struct frame_view *view,
                                const Railgun__Frame *frame);
 
-/* The limits of an ephemeral message of this size at most. One from NATS may exceed it, because
- * NATS counts neither subjects nor our encoding. Earlier releases drop one with many headers. */
 enum { GATEWAY_OVERHEAD_MAX = 1 << 20 };
-static inline struct es_limits message_limits(const struct frontd *frontd, uint64_t bytes,
-                                              bool is_from_nats)
+
+/* Return the limits for ephemeral messages of at most `bytes`. A message from NATS may be larger,
+ * because NATS counts neither subjects nor our encoding, and it may have more headers. */
+static inline struct es_limits message_limits(uint64_t bytes, bool is_from_nats)
 {
-    bool is_wide = is_from_nats && (catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FIVE ||
-                                    frontd->peers->node_count <= 1);
-    struct es_limits limits = is_wide ? es_limits_accepted() : es_limits_default();
+    struct es_limits limits = is_from_nats ? es_limits_accepted() : es_limits_default();
     limits.message_bytes_max = bytes + (is_from_nats ? GATEWAY_OVERHEAD_MAX : 0);
     return limits;
 }
@@ -40,8 +37,14 @@ request_handler_fn handle_access;
 request_handler_fn handle_cluster;
 request_handler_fn handle_set_floor;
 request_handler_fn handle_transact;
-/* May this session use Kafka's transactions? Returns like session_need_level_of. */
-int transact_admit(struct session *self, const struct frame_view *view);
+/* Check that the session may use Kafka's transactions. Returns 0 or FRAME_ANSWERED. */
+MUST_USE int transact_admit(struct session *self, const struct frame_view *view);
+
+/* Check that the stream may get the records of `batch`, by its settings for timers and by its
+ * namespace's quota of bytes. `may_be_done` is as for stored_admit. Returns a frame result. */
+MUST_USE int publish_admit_records(struct session *self, const struct frame_view *view,
+                                   const struct catalog_stream *stream, struct span batch,
+                                   bool may_be_done);
 
 pass_wrap_fn wrap_pending;
 pass_wrap_fn wrap_group_control;
@@ -69,9 +72,6 @@ session_handler_fn handle_reply;
 session_handler_fn handle_txn;
 session_handler_fn handle_timers;
 
-#define TXN_NEEDS_LEVEL                                                                            \
-    "transactions need level 3. When all nodes have this version, run `adminctl cluster upgrade`"
-
 /* Count the members of the Kafka group of this name that read the stream's topic, or nothing at
  * all. Append them to the GroupInfo `out`, unless it is NULL. */
 uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespace_,
@@ -85,15 +85,16 @@ struct ensure_allowed {
     bool hides_loss;
 };
 #define ENSURE_LOSS_DENIED "a change that may remove records needs manage, or the role admin"
-/* Check what the settings of an Ensure need, and append it to `body` as raftd gets it. Returns
- * false if it was refused and answered. */
-bool ensure_allow(struct session *self, const struct frame_view *view, Railgun__Ensure *ensure,
-                  struct buf *body, struct ensure_allowed *ret_allowed);
+/* Check what the settings of an Ensure need, and append it to `body` as raftd gets it. Returns 0
+ * or FRAME_ANSWERED. */
+MUST_USE int ensure_check(struct session *self, const struct frame_view *view,
+                          Railgun__Ensure *ensure, struct buf *body,
+                          struct ensure_allowed *ret_allowed);
 
 /* Let raftd create a consumer's group with this GroupSpec, unless it exists. Takes the request,
  * whose `done` must call ensure_group_done. */
 void ensure_group(struct session *self, struct request *request, struct span stream,
-                  struct span group, struct span spec, bool for_transactions);
+                  struct span group, struct span spec);
 /* Note the outcome for the audit log. Returns 0 or the error. */
 int ensure_group_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply);

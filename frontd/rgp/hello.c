@@ -40,13 +40,28 @@ static void hello_remember(struct session *self, struct span client)
     }
 }
 
-/* Returns 0, ERR_AGAIN, or the error for the client, with *ret_detail. */
+/* Is the client an adminctl before 0.5.0? Its backups and plans would leave out what it does not
+ * know, such as timers, and yet report success. */
+static bool is_old_adminctl(struct span client)
+{
+    uint64_t minor = 0;
+    return span_is(str_take(&client, '.'), "adminctl/0") &&
+           str_to_u64(str_take(&client, '.'), &minor) == 0 && minor < 5;
+}
+
+/* Check the Hello, and log the client in. Returns 0, ERR_AGAIN, or the error for the client, with
+ * *ret_detail. */
 static int hello_login(struct session *self, const Railgun__Hello *hello, const char **ret_detail)
 {
     uint32_t max = hello->has_version_max ? hello->version_max : PROTOCOL_VERSION;
     struct span namespace_ = span_of_field(hello->namespace_);
     if (hello->version_min > PROTOCOL_VERSION || max < PROTOCOL_VERSION) {
         *ret_detail = "this server speaks version 1";
+        return ERR_VERSION;
+    }
+    if (is_old_adminctl(span_of_field(hello->client))) {
+        *ret_detail = "this adminctl is too old, and its backups could be incomplete: use adminctl "
+                      "0.5.0 or later";
         return ERR_VERSION;
     }
     if (namespace_.size != 0 && name_check(namespace_) != NULL) {
@@ -120,7 +135,7 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     LOCAL_MESSAGE(Railgun__Hello, hello);
     (void) owner;
     if (conn_state(self->conn) != CONN_CONNECTED) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "Hello was sent before");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "Hello was sent before");
     }
     int result = SCAN_UNPACK_FOREIGN(view->body, railgun__hello, &hello);
     if (result != 0) {
@@ -133,11 +148,11 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     }
     if (result != 0) {
         bool gateway_closes = self->proof != NULL && self->proof->gateway_closes;
-        (void) session_refuse(self, view, result, detail);
+        result = frame_refuse(self, view, result, detail);
         if (!gateway_closes) {
             conn_finish(self->conn);
         }
-        return 0;
+        return result;
     }
     uint32_t heartbeat_ms = hello_heartbeat_ms(self->frontd->settings, hello);
     uint32_t reached = cut_off_count_reached(self, hello->streams, hello->n_streams);
@@ -158,7 +173,7 @@ int handle_auth(struct session *self, const struct frame_view *view, const Railg
     LOCAL_BUF(body);
     int result = auth_renew(self, credential);
     if (result != 0) {
-        return result == ERR_AGAIN ? result : session_refuse(self, view, result, NULL);
+        return result == ERR_AGAIN ? result : frame_refuse(self, view, result, NULL);
     }
     pb_append_varint(&body, AUTH_OK__EXPIRES_US, self->who.expires_us);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_AUTH_OK, buf_span(&body));

@@ -4,32 +4,49 @@
 #include "common/base/err.h"
 #include "common/wire/filter_hint.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
 
 #include "frontd/rgp/admin.h"
 #include "frontd/rgp/timers.h"
 
 #define BUS(name) RAILGUN__BUS_TYPE__BUS_##name
 
-static const char *purge_problem(const Railgun__Frame *frame)
+/* --- checks of frames that are only passed on to logd --- */
+
+static int check_purge(struct session *self, const struct frame_view *view,
+                       const Railgun__Frame *frame)
 {
     const Railgun__Purge *purge = frame->purge;
     if (purge->has_before && purge->has_keep) {
-        return "before, or keep, not both";
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "before, or keep, not both");
     }
-    return purge->has_before && purge->before == 0 ? "before: offsets begin with 1" : NULL;
+    if (purge->has_before && purge->before == 0) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "before: offsets begin with 1");
+    }
+    return 0;
 }
 
-static int wrap_remove(struct session *self, const struct frame_view *view,
-                       const Railgun__Frame *frame, const struct catalog_stream *stream,
-                       struct buf *meta)
+static int check_remove(struct session *self, const struct frame_view *view,
+                        const Railgun__Frame *frame)
 {
     LOCAL_BUF(problem);
     if (filter_hint("filter", span_of_field(frame->remove->filter), &problem)) {
-        return session_refuse_step(self, view, ERR_BAD_REQUEST, buf_text(&problem));
+        return frame_refuse(self, view, ERR_BAD_REQUEST, buf_text(&problem));
     }
-    pb_append_without(meta, view->body, REMOVE__STREAM_ID);
-    pb_append_bytes(meta, REMOVE__STREAM_ID, uuid_span(&stream->id));
+    return 0;
+}
+
+/* Refuse a copier without `takes_jobs`: its copy would silently lack timers, priorities and rates.
+ * Only copiers send `known`, and their requests for message IDs never have `takes_jobs`. */
+static int check_read_state(struct session *self, const struct frame_view *view,
+                            const Railgun__Frame *frame)
+{
+    const Railgun__ReadState *ask = frame->read_state;
+    bool is_copier = ask->known != NULL || strcmp(self->client, "railgun-copier") == 0;
+    if (is_copier && !ask->takes_jobs && ask->ids == NULL) {
+        return frame_refuse(
+            self, view, ERR_UNSUPPORTED,
+            "the mirror's site is too old for this source: upgrade it to 0.5.0 or later");
+    }
     return 0;
 }
 
@@ -86,8 +103,8 @@ static const struct frame_kind kinds[] = {
     [BODY(REQUEST)] = {ACCESS_PUB, ABOUT_TOPICS, .in_place = handle_request},
     [BODY(READ)] = {ACCESS_SUB, ABOUT_STREAM, .in_place = handle_read},
     [BODY(READ_STATE)] = {ACCESS_SUB, ABOUT_STREAM,
-                          .logd = {BUS(LOG_READ_STATE), BODY(READ_STATE_OK),
-                                   .level = CLUSTER_LEVEL_FOUR, .is_safe = true}},
+                          .logd = {BUS(LOG_READ_STATE), BODY(READ_STATE_OK), .is_safe = true,
+                                   .check = check_read_state}},
     [BODY(WATCH)] = {ACCESS_SUB, ABOUT_STREAM_GROUP, .handle = handle_watch},
     [BODY(ES_SUBSCRIBE)] = {ACCESS_SUB, ABOUT_TOPICS, .in_place = handle_es_subscribe},
     [BODY(CONSUME)] = {ACCESS_CONSUME, ABOUT_STREAM_GROUP, .handle = handle_consume,
@@ -113,11 +130,10 @@ static const struct frame_kind kinds[] = {
                             .is_logged = dead_letters_is_logged},
     /* not safe to repeat, as "all" means something else a moment later */
     [BODY(PURGE)] = {ACCESS_MANAGE, ABOUT_STREAM,
-                     .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .problem = purge_problem},
+                     .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .check = check_purge},
                      .has_scope = true},
     [BODY(REMOVE)] = {ACCESS_MANAGE, ABOUT_STREAM,
-                      .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .level = CLUSTER_LEVEL_FOUR,
-                               .wrap = wrap_remove}},
+                      .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .check = check_remove}},
     [BODY(TRANSACT)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_transact},
     [BODY(RESTORE)] = {ACCESS_MANAGE, ABOUT_STREAM, .in_place = handle_restore,
                        .is_logged = restore_is_logged},
@@ -161,9 +177,8 @@ const struct frame_kind *frame_kind_of(const struct frame_view *view)
                                                 .handle = handle_set_floor, .writes = true,
                                                 .has_scope = true};
     static const struct frame_kind open = {ACCESS_PUB, ABOUT_STREAM, .handle = handle_transact};
-    static const struct frame_kind list = {ACCESS_SUB, ABOUT_STREAM,
-                                           .logd = {BUS(LOG_TRANSACT), BODY(TRANSACT_OK),
-                                                    .level = CLUSTER_LEVEL_FOUR, .is_safe = true}};
+    static const struct frame_kind list = {
+        ACCESS_SUB, ABOUT_STREAM, .logd = {BUS(LOG_TRANSACT), BODY(TRANSACT_OK), .is_safe = true}};
     static const struct frame_kind show_timers = {ACCESS_SUB, ABOUT_STREAM,
                                                   .in_place = handle_timers};
     if (view->field == BODY(TIMERS) && timers_only_asks(timers_view(view->body).op)) {

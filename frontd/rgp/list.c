@@ -428,7 +428,7 @@ static int list_answer(struct session *self, const struct frame_view *view,
     struct list_items items = {
         list, {self, frontd->catalog, namespace_of(self, list), NULL, NULL}, &body, &counts};
     if (list->has_known && !lost_site_hear(self, list)) {
-        return session_refuse(self, view, ERR_OVERLOADED, "the promoted timers are going on hold");
+        return frame_refuse(self, view, ERR_OVERLOADED, "the promoted timers are going on hold");
     }
     if (list->kind == RAILGUN__KIND__KIND_STREAM && list->deleted) {
         list_deleted(self, list, limit, &body);
@@ -458,94 +458,54 @@ static int list_answer(struct session *self, const struct frame_view *view,
     return 0;
 }
 
-/* Is it a queue, or does it have bindings, timers, or a group with priorities or a rate? */
-static bool has_jobs(struct catalog *catalog, const struct catalog_stream *stream)
-{
-    const struct span all = span_of("");
-    struct stream_spec_view spec = stream_spec_view(stream->spec);
-    bool has_any = spec.timers || spec.timers_of.size != 0 || spec.queue || spec.bindings.size != 0;
-    const struct catalog_group *group = NULL;
-    for (struct span after = all;
-         !has_any && (group = catalog_next_group(catalog, stream->namespace_, stream->name, after,
-                                                 stream->name, all)) != NULL;
-         after = group->name) {
-        has_any = group_spec_view(group->spec).priorities || group_spec_view(group->spec).rate != 0;
-    }
-    return has_any;
-}
-
-/* adminctl before 0.5.0 would leave those out of a backup or a plan, and report success. It asks
- * for the bare names of a stream's groups only in order to copy their settings. */
-static bool would_lose_jobs(const struct session *self, const Railgun__List *list)
-{
-    struct span client = span_of(self->client);
-    if (list->kind != RAILGUN__KIND__KIND_GROUP || list->has_counts || list->has_pushes ||
-        list->prefix != NULL || !span_is(str_take(&client, '.'), "adminctl/0")) {
-        return false;
-    }
-    struct span minor = str_take(&client, '.');
-    struct catalog *catalog = self->frontd->catalog;
-    const struct catalog_stream *stream =
-        catalog_find_stream(catalog, namespace_of(self, list), span_of_field(list->stream));
-    return minor.size == 1 && minor.data[0] < '5' && stream != NULL && has_jobs(catalog, stream);
-}
-
 int handle_list(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     const Railgun__List *list = frame->list;
     struct frontd *frontd = self->frontd;
     if (list->kind != RAILGUN__KIND__KIND_STREAM && list->kind != RAILGUN__KIND__KIND_GROUP &&
         list->kind != RAILGUN__KIND__KIND_EXCHANGE && list->kind != RAILGUN__KIND__KIND_NAMESPACE) {
-        return session_refuse(self, view, ERR_BAD_REQUEST,
-                              "kind: stream, group, exchange or namespace is needed");
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "kind: stream, group, exchange or namespace is needed");
     }
     if ((list->details && list->has_known) || (list->sums && (!list->details || list->pushes))) {
-        return session_refuse(
+        return frame_refuse(
             self, view, ERR_BAD_REQUEST,
             "sums: only with details, and not with pushes; details: not with known");
     }
     if (!span_equal(namespace_of(self, list), self->namespace_) &&
-        !auth_allows(self, view, ACCESS_OPERATE)) {
-        return 0; /* answered */
+        auth_require_verb(self, view, ACCESS_OPERATE) != 0) {
+        return FRAME_ANSWERED;
     }
     if (!catalog_is_known(frontd->catalog)) {
-        if (frontd_is_starting(frontd)) {
-            return ERR_AGAIN;
-        }
-        return session_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
+        return frame_await_catalog(self, view);
     }
     if (list->to_serve != NULL) {
         return pushes_answer_pushd(self, view, list->to_serve);
     }
     struct span only = span_of_field(list->stream);
     if (list->kind == RAILGUN__KIND__KIND_GROUP && only.size != 0 &&
-        !auth_allows_look(self, view, only)) {
-        return 0;
+        auth_require_look(self, view, only) != 0) {
+        return FRAME_ANSWERED;
     }
     if (list->kind == RAILGUN__KIND__KIND_GROUP && only.size != 0 &&
         catalog_find_stream(frontd->catalog, namespace_of(self, list), only) == NULL) {
         bool is_deleted =
             catalog_find_deleted(frontd->catalog, namespace_of(self, list), only) != NULL;
-        return session_refuse(self, view, is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND,
-                              is_deleted ? NULL : "no such stream");
+        return frame_refuse(self, view, is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND,
+                            is_deleted ? NULL : "no such stream");
     }
     if (list->kind == RAILGUN__KIND__KIND_EXCHANGE && list->has_known && self->who.rules != NULL &&
         hides_exchanges(self, list)) {
-        return !auth_deny(self, view, NULL,
-                          "a mirror needs all exchanges: give its user the rule 'allow sub "
-                          "stream:" AMQP_RELAY_STREAM "', and no deny for them");
-    }
-    if (would_lose_jobs(self, list)) {
-        return session_refuse(self, view, ERR_UNSUPPORTED,
-                              "this adminctl would leave out the stream's timers, priorities or "
-                              "rates, or its settings for AMQP: use adminctl 0.5.0 or later");
+        return auth_refuse(self, view, NULL,
+                           "a mirror needs all exchanges: give its user the rule 'allow sub "
+                           "stream:" AMQP_RELAY_STREAM "', and no deny for them");
     }
     const char *problem =
         list->has_known && list->kind == RAILGUN__KIND__KIND_STREAM && !list->deleted
             ? list_marks_ask(&self->marks, view->corr, list)
             : NULL;
     if (problem != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
     return list_answer(self, view, list);
 }

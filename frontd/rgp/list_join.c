@@ -83,8 +83,7 @@ static struct list_item_view sum_of(struct view_list parts, bool of_kafka)
     struct list_item_view sum = {0};
     uint32_t uncommitted = 0;
     VIEW_EACH (list_item, part, parts) {
-        /* An older logd does not say it. Too small a lag would be the worse mistake. */
-        of_kafka |= part.of_kafka || (part.uncommitted == 0 && part.has_lag && !part.has_paused);
+        of_kafka |= part.of_kafka;
         uncommitted += part.uncommitted;
     }
     VIEW_EACH (list_item, part, parts) {

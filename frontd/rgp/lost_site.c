@@ -68,7 +68,7 @@ bool lost_site_hear(struct session *session, const Railgun__List *list)
     struct frontd *frontd = session->frontd;
     const struct cluster_mode *mode = catalog_mode(frontd->catalog);
     bool is_settled = true;
-    if (mode->level < CLUSTER_LEVEL_SEVEN) {
+    if (!catalog_has_level(frontd->catalog, CLUSTER_LEVEL_SEVEN)) {
         return true;
     }
     if (list->copies_timers && clock_real_us() > mode->mirrored_us + NOTE_AGAIN_US) {

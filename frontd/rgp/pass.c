@@ -32,9 +32,8 @@ static struct span value_of(const ProtobufCMessage *message, const ProtobufCFiel
 int pass_to_logd(struct session *self, const struct frame_view *view, const struct pass *pass,
                  const Railgun__Frame *frame, const ProtobufCMessage *message)
 {
-    const char *problem = pass->problem != NULL ? pass->problem(frame) : NULL;
-    if (problem != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+    if (pass->check != NULL && pass->check(self, view, frame) != 0) {
+        return FRAME_ANSWERED;
     }
     const ProtobufCFieldDescriptor *name =
         protobuf_c_message_descriptor_get_field(message->descriptor, 1);
@@ -47,7 +46,6 @@ int pass_to_logd(struct session *self, const struct frame_view *view, const stru
             : NULL;
     int result = session_find_stream_of(self, view, value_of(message, name), value_of(message, pin),
                                         value_of(message, group), &stream);
-    result = result == 0 ? session_need_level_of(self, view, pass->level, "this request") : result;
     if (result != 0) {
         return result;
     }
@@ -122,7 +120,7 @@ int pass_to_node(struct session *self, const struct frame_view *view, uint32_t n
     }
     struct upstream *logd = find_logd(frontd, node);
     if (logd == NULL) {
-        return session_refuse(self, view, ERR_NO_QUORUM, if_down);
+        return frame_refuse(self, view, ERR_NO_QUORUM, if_down);
     }
     int result = upstream_has_room(logd) ? session_query(self, view, session_pass_answer, &request)
                                          : ERR_AGAIN;

@@ -65,22 +65,6 @@ static bool read_waits(struct request *request, uint64_t bytes)
     return true;
 }
 
-/* The `stream backup` of an older adminctl would end at a removed offset, and report success. */
-static bool misleads_old_adminctl(const struct request *request, struct span answer)
-{
-    const char *client = request->session->client;
-    if (strncmp(client, "adminctl/0.1.", 13) != 0 && strncmp(client, "adminctl/0.2.", 13) != 0) {
-        return false;
-    }
-    struct start_view start = start_view(read_view(buf_span(&request->keep)).start);
-    struct read_ok_view page = read_ok_view(answer);
-    bool is_exact = start.at == RAILGUN__START__AT__AT_OFFSET ||
-                    start.at == RAILGUN__START__AT__AT_FIRST ||
-                    start.at == RAILGUN__START__AT__AT_DEFAULT;
-    return is_exact && !page.filtered &&
-           page.base_offset > max_u64(start.offset, page.first_offset);
-}
-
 static void read_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
@@ -90,9 +74,6 @@ static void read_done(struct request *request, enum bus_outcome outcome,
         const char *problem = session_frame_problem(session, reply->meta, reply->body.bytes);
         if (problem != NULL) {
             session_send_error(session, request->channel, request->corr, ERR_TOO_LARGE, problem);
-        } else if (misleads_old_adminctl(request, reply->meta)) {
-            session_send_error(session, request->channel, request->corr, ERR_UNSUPPORTED,
-                               "the stream has removed records: use a newer adminctl");
         } else if (has_waited || !read_waits(request, reply->body.bytes.size)) {
             if (reply->body.bytes.size > request->reply_bytes) {
                 conn_allow_excess(session->conn, reply->body.bytes.size);
@@ -163,7 +144,7 @@ int handle_read(struct session *self, const struct frame_view *view, struct payl
     }
     LOCAL_BUF(problem);
     if (read.filter.size != 0 && filter_hint("filter", read.filter, &problem)) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, buf_text(&problem));
+        return frame_refuse(self, view, ERR_BAD_REQUEST, buf_text(&problem));
     }
     uint64_t bytes = read_bytes(frontd->settings, &read);
     int result =

@@ -15,8 +15,8 @@
 static int reply_check(const struct session *self, const struct reply_view *reply,
                        const char **ret_problem)
 {
-    struct es_limits limits = message_limits(self->frontd, es_limits_default().message_bytes_max,
-                                             self->outlet->checks_limits);
+    struct es_limits limits =
+        message_limits(es_limits_default().message_bytes_max, self->outlet->checks_limits);
     struct es_message message;
     *ret_problem = NULL;
     if (!reply->has_message) {
@@ -48,7 +48,7 @@ static int reply_publish(struct session *self, const struct frame_view *view,
     LOCAL_BUF(headers);
     LOCAL_BUF(body);
     if (topic_check_reply(reply->reply_to) != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "reply_to is malformed");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "reply_to is malformed");
     }
     while (batch_header_next(&rest, &name, &value) == 1) {
         es_header_append(&headers, name, value);
@@ -81,25 +81,26 @@ int handle_reply(struct session *self, const struct frame_view *view, struct pay
         return result;
     }
     if (result != 0) {
-        return session_refuse(self, view, result, problem);
+        return frame_refuse(self, view, result, problem);
     }
     if (topic_is_reply(reply.reply_to)) {
         return reply_publish(self, view, &reply);
     }
     if (!reply_to_is_address(reply.reply_to)) {
         problem = session_name_problem("reply_to", reply.reply_to, text, sizeof(text));
+        if (problem != NULL) {
+            return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
+        }
         /* Anybody can guess a name. So only clients that may publish to a topic of that name may
          * reply to it. */
         struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, reply.reply_to, {0}};
-        if (problem == NULL && !auth_allows_wish(self, view, &wish)) {
-            return 0;
+        if (auth_require(self, view, &wish) != 0) {
+            return FRAME_ANSWERED;
         }
-        return problem != NULL
-                   ? session_refuse(self, view, ERR_BAD_REQUEST, problem)
-                   : responses_reply_named(self, view, owner, reply.reply_to, reply.message);
+        return responses_reply_named(self, view, owner, reply.reply_to, reply.message);
     }
     if (reply_to_read(reply.reply_to, &address) != 0) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "reply_to is malformed");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "reply_to is malformed");
     }
     return responses_reply_to(self, view, owner, &address, reply.message);
 }

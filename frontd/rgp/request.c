@@ -153,7 +153,7 @@ static int request_go(struct asked *asked, const struct request_view *request,
     int result =
         exchanges_ref(frontd->exchanges, session->namespace_, request->exchange, &exchange);
     if (result == ERR_NOT_FOUND && freshness_is_stuck(frontd->freshness)) {
-        result = ERR_NO_QUORUM; /* as in session_refuse */
+        result = ERR_NO_QUORUM; /* as in frame_refuse */
     }
     if (result != 0) {
         *ret_problem = exchanges_problem(result);
@@ -238,7 +238,7 @@ int handle_request(struct session *self, const struct frame_view *view, struct p
     }
     if (view->corr == 0) {
         /* only counts the error: a request with corr 0 gets no answer */
-        return session_refuse(self, view, ERR_BAD_REQUEST, NULL);
+        return frame_refuse(self, view, ERR_BAD_REQUEST, NULL);
     }
     if (self->request_count >= frontd->settings->requests_max) {
         return ERR_AGAIN;
@@ -259,7 +259,7 @@ int handle_request(struct session *self, const struct frame_view *view, struct p
     }
     if (result != 0) {
         asked_refuse(self, view, result, problem);
-        return 0;
+        return FRAME_ANSWERED;
     }
     result = inlet_take(self, view, owner, &request_kind);
     if (result == ERR_AGAIN) {

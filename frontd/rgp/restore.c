@@ -33,17 +33,14 @@ int handle_restore(struct session *self, const struct frame_view *view, struct p
         return ERR_PROTOCOL;
     }
     /* the objects in the store may belong to any namespace */
-    if (restore.has_stored && !auth_allows(self, view, ACCESS_OPERATE)) {
-        return 0;
+    if (restore.has_stored && auth_require_verb(self, view, ACCESS_OPERATE) != 0) {
+        return FRAME_ANSWERED;
     }
     int result =
         session_find_stream(self, view, restore.stream, restore.stream_id, ERR_NOT_FOUND, &stream);
     bool is_root = (self->who.verbs & ACCESS_ROOT) != 0; /* may restore a lost cluster */
     if (result == 0 && !is_root) {
         result = stored_admit(self, view, stream, (struct span){0}, false);
-    }
-    if (result == 0 && (restore.skips.count != 0 || restore.has_removed)) {
-        result = session_need_level_of(self, view, CLUSTER_LEVEL_FOUR, "restoring removed records");
     }
     return result != 0 ? result : pass_pinned(self, view, &RESTORE, stream, RESTORE__STREAM_ID);
 }
@@ -58,11 +55,8 @@ int handle_copy(struct session *self, const struct frame_view *view, struct payl
     if (copy_view_check(view->body, &copy) != 0) {
         return ERR_PROTOCOL;
     }
-    int result = session_need_level_of(self, view, CLUSTER_LEVEL_FOUR, "a mirror");
-    if (result == 0) {
-        result =
-            session_find_stream(self, view, copy.stream, copy.stream_id, ERR_NOT_FOUND, &stream);
-    }
+    int result =
+        session_find_stream(self, view, copy.stream, copy.stream_id, ERR_NOT_FOUND, &stream);
     if (result == 0 && restore_view(copy.page).batch.size != 0) {
         result = stored_admit(self, view, stream, restore_view(copy.page).batch, false);
     }

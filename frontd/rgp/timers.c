@@ -192,24 +192,6 @@ static void publish_done(struct request *request, enum bus_outcome outcome,
     sequel_begin(&plan);
 }
 
-int timers_admit(struct session *self, const struct frame_view *view,
-                 const struct catalog_stream *stream, struct span batch)
-{
-    struct span name = timer_tables_target(stream);
-    const struct catalog_stream *target = name.size != 0 ? session_stream(self, name) : NULL;
-    if (target == NULL || stream_spec_view(target->spec).table) {
-        return 0;
-    }
-    for (struct batch_record record; batch_next(&batch, &record) == 1;) {
-        if (record.replaces || timer_view(record.timer).has_ttl_ms) {
-            return session_refuse_step(
-                self, view, ERR_BAD_REQUEST,
-                "replaces and ttl_ms need a stream with the setting `table`");
-        }
-    }
-    return 0;
-}
-
 /* Borrows the batch. */
 static int publish(struct session *self, const struct frame_view *view,
                    const struct catalog_stream *table, const struct slice *batch,
@@ -217,11 +199,15 @@ static int publish(struct session *self, const struct frame_view *view,
 {
     struct frontd *frontd = self->frontd;
     struct request *request = NULL;
-    int result = timers_admit(self, view, table, batch->bytes);
-    result = result == 0 ? stored_admit(self, view, table, batch->bytes, false) : result;
-    result =
-        result == 0 ? to_logd_admit(self, view, table, SHARE_PUBLISHES, ERR_NO_QUORUM) : result;
-    result = result == 0 ? session_query(self, view, publish_done, &request) : result;
+    int result = publish_admit_records(self, view, table, batch->bytes, false);
+    if (result != 0) {
+        return result;
+    }
+    result = to_logd_admit(self, view, table, SHARE_PUBLISHES, ERR_NO_QUORUM);
+    if (result != 0) {
+        return result;
+    }
+    result = session_query(self, view, publish_done, &request);
     if (result != 0) {
         return result;
     }
@@ -245,7 +231,7 @@ static int cancel(struct session *self, const struct frame_view *view,
     VIEW_WRITE(&expect, expect, .cancels_timer = true);
     struct payload *owner = payload_copy(buf_span(&tombstone));
     if (owner == NULL) {
-        return session_refuse(self, view, ERR_OVERLOADED, NULL);
+        return frame_refuse(self, view, ERR_OVERLOADED, NULL);
     }
     struct slice batch = {owner, payload_span(owner)};
     int result = publish(self, view, table, &batch, buf_span(&expect));
@@ -312,13 +298,13 @@ static int find_table(struct session *self, const struct frame_view *view, struc
         return ERR_AGAIN;
     }
     if (freshness_is_stuck(frontd->freshness)) {
-        return session_refuse_step(self, view, ERR_NO_QUORUM,
-                                   "this node does not have the current catalogue");
+        return frame_refuse(self, view, ERR_NO_QUORUM,
+                            "this node does not have the current catalogue");
     }
     LOCAL_BUF(why);
-    return session_refuse_step(
-        self, view, stream_spec_view(stream->spec).timers ? ERR_READ_ONLY : ERR_BAD_CONFIG,
-        timer_tables_explain(stream, &why));
+    return frame_refuse(self, view,
+                        stream_spec_view(stream->spec).timers ? ERR_READ_ONLY : ERR_BAD_CONFIG,
+                        timer_tables_explain(stream, &why));
 }
 
 int handle_timers(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -331,11 +317,11 @@ int handle_timers(struct session *self, const struct frame_view *view, struct pa
     }
     const char *problem = request_problem(&ask);
     if (problem != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
     if (ask.batch.size + ask.id.size > self->frontd->settings->batch_bytes_max &&
         !self->outlet->checks_limits) {
-        return session_refuse(self, view, ERR_TOO_LARGE, "batch");
+        return frame_refuse(self, view, ERR_TOO_LARGE, "batch");
     }
     int result = find_table(self, view, ask.stream, &table);
     if (result != 0) {
@@ -348,8 +334,8 @@ int handle_timers(struct session *self, const struct frame_view *view, struct pa
         wish.verb = ACCESS_MANAGE;
     }
     if (!session_is_marked(self, view->corr, SESSION_CORR_OWN) &&
-        !auth_allows_wish(self, view, &wish)) {
-        return 0; /* a rule denies only the table */
+        auth_require(self, view, &wish) != 0) {
+        return FRAME_ANSWERED; /* a rule denies only the table */
     }
     if (asks) {
         LOCAL_BUF(meta);

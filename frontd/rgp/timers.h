@@ -6,10 +6,6 @@
 
 /* Does this Timers.op change nothing? */
 bool timers_only_asks(uint32_t op);
-/* If `stream` is a table of timers, check that its target will take the runs of this batch. logd
- * checks the rest. Returns 0, or 1 if the frame was refused. */
-int timers_admit(struct session *self, const struct frame_view *view,
-                 const struct catalog_stream *stream, struct span batch);
 /* Call in the `done` of a Describe, with the stream's StreamInfo. Returns true if the stream has
  * timers: the request is then held, and answered with their state. */
 bool timers_describe(struct request *request, struct span info);

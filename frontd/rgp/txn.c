@@ -18,13 +18,11 @@
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
-#include "frontd/rgp/timers.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/channel.h"
-#include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
 
-/* The functions below return 0; ERR_AGAIN; or 1 if they have refused the frame. */
+/* The functions below return a frame result (session.h). */
 
 /* Like session_find_stream. A stream that is found must not restart the wait for a later one. */
 static int find_stream(struct session *self, const struct frame_view *view, struct span name,
@@ -47,39 +45,37 @@ static int check_target(struct session *self, const struct frame_view *view,
     char text[128];
     const char *problem = session_name_problem("stream", output->stream, text, sizeof(text));
     if (problem != NULL) {
-        return session_refuse_step(self, view, ERR_BAD_REQUEST, problem);
+        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
-    if (!auth_allows_wish(self, view, &wish)) {
-        return 1;
+    if (auth_require(self, view, &wish) != 0) {
+        return FRAME_ANSWERED;
     }
     int result =
         find_stream(self, view, output->stream, output->stream_id, ERR_ENSURE_FIRST, &stream);
-    result = result == 0 ? timers_admit(self, view, stream, output->batch) : result;
-    result = result == 0 ? stored_admit(self, view, stream, output->batch, false) : result;
+    if (result == 0) {
+        result = publish_admit_records(self, view, stream, output->batch, false);
+    }
     if (result != 0) {
         return result;
     }
     struct stream_spec_view spec = stream_spec_view(stream->spec);
     if (spec.fence.size != 0) {
-        return session_refuse_step(self, view, ERR_FENCED,
-                                   "a stream with a fence takes no outputs");
+        return frame_refuse(self, view, ERR_FENCED, "a stream with a fence takes no outputs");
     }
     if (jet_is_sealed(stream->spec)) {
-        return session_refuse_step(self, view, ERR_DENIED, JET_STREAM_IS_SEALED);
+        return frame_refuse(self, view, ERR_DENIED, JET_STREAM_IS_SEALED);
     }
     if (spec.restoring) {
-        return session_refuse_step(self, view, ERR_READ_ONLY, "the stream is being restored");
+        return frame_refuse(self, view, ERR_READ_ONLY, "the stream is being restored");
     }
     if (spec.frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES || spec.copy_of.size != 0) {
-        return session_refuse_step(self, view, ERR_READ_ONLY,
-                                   "the stream is frozen, or a mirror's copy");
+        return frame_refuse(self, view, ERR_READ_ONLY, "the stream is frozen, or a mirror's copy");
     }
     struct span rest = output->batch;
     for (struct batch_record record; !spec.table && batch_next(&rest, &record) == 1;) {
         if (record.replaces || record.has_ttl_ms) {
-            return session_refuse_step(
-                self, view, ERR_BAD_REQUEST,
-                "replaces and ttl_ms need a stream with the setting `table`");
+            return frame_refuse(self, view, ERR_BAD_REQUEST,
+                                "replaces and ttl_ms need a stream with the setting `table`");
         }
     }
     /* not stream->id, which changes with a repair */
@@ -97,12 +93,11 @@ static int find_channel(struct session *self, const struct frame_view *view,
 {
     struct channel *channel = session_find_consumer(self, view->channel);
     if (channel == NULL) {
-        return session_refuse_step(self, view, ERR_CHANNEL, "no open consumer on this channel");
+        return frame_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
     }
     if (channel->logd == NULL) {
-        return session_refuse_step(
-            self, view, ERR_STALE_DELIVERY,
-            "the stream's leader was lost: what was delivered before comes again");
+        return frame_refuse(self, view, ERR_STALE_DELIVERY,
+                            "the stream's leader was lost: what was delivered before comes again");
     }
     *ret_channel = channel;
     return upstream_has_session_room(channel->logd) ? 0 : ERR_AGAIN;
@@ -114,8 +109,8 @@ static int find_source(struct session *self, const struct frame_view *view, cons
 {
     struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, txn->stream, txn->group};
     const struct catalog_group *group = NULL;
-    if (!auth_allows_wish(self, view, &wish)) {
-        return 1;
+    if (auth_require(self, view, &wish) != 0) {
+        return FRAME_ANSWERED;
     }
     int result = find_stream(self, view, txn->stream, (struct span){0}, ERR_NOT_FOUND, ret_stream);
     /* A fetch at another frontd may have created the group a moment ago. */
@@ -124,12 +119,6 @@ static int find_source(struct session *self, const struct frame_view *view, cons
         return ERR_AGAIN;
     }
     result = result == 0 ? session_find_group(self, view, *ret_stream, txn->group, &group) : result;
-    if (result == 0 && catalog_mode(self->frontd->catalog)->level < CLUSTER_LEVEL_GROUPS) {
-        if (self->frontd->peers->node_count > 1) {
-            return session_refuse_step(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
-        }
-        result = session_need_level(self, view, "a transaction");
-    }
     if (result == 0) {
         pb_append_varint(meta, LOG_TXN__GROUP_ID, group->group_id);
         result = to_logd_admit(self, view, *ret_stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
@@ -198,10 +187,10 @@ int handle_txn(struct session *self, const struct frame_view *view, struct paylo
         return 0;
     }
     if (result != 0) {
-        return session_refuse(self, view, result, problem);
+        return frame_refuse(self, view, result, problem);
     }
     if (txn.batch_bytes > settings->batch_bytes_max) {
-        return session_refuse(self, view, ERR_TOO_LARGE, "the outputs are larger than one batch");
+        return frame_refuse(self, view, ERR_TOO_LARGE, "the outputs are larger than one batch");
     }
     if (deferred_is_needed(channel)) {
         return deferred_add(channel, view, handle_txn);
@@ -213,10 +202,9 @@ int handle_txn(struct session *self, const struct frame_view *view, struct paylo
  * coordinator knows would hold readers back for ever. */
 int transact_admit(struct session *self, const struct frame_view *view)
 {
-    if (strcmp(self->outlet->protocol, "kafka") != 0 && !auth_allows(self, view, ACCESS_OPERATE)) {
-        return 1;
-    }
-    return session_need_level_of(self, view, CLUSTER_LEVEL_FOUR, "a Kafka transaction");
+    return strcmp(self->outlet->protocol, "kafka") == 0
+               ? 0
+               : auth_require_verb(self, view, ACCESS_OPERATE);
 }
 
 int handle_transact(struct session *self, const struct frame_view *view,
@@ -230,7 +218,7 @@ int handle_transact(struct session *self, const struct frame_view *view,
         const struct catalog_stream *stream =
             catalog_find_stream_id(self->frontd->catalog, transact_view(view->body).stream_id);
         return stream != NULL ? pass_to_leader(self, view, &pass, stream, view->body)
-                              : session_refuse(self, view, ERR_NOT_FOUND, NULL);
+                              : frame_refuse(self, view, ERR_NOT_FOUND, NULL);
     }
     return result != 0 ? result : pass_to_logd(self, view, &pass, frame, &frame->transact->base);
 }

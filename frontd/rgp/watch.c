@@ -13,13 +13,13 @@ int handle_watch(struct session *self, const struct frame_view *view, const Rail
     const struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
     if (view->corr == 0) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "this request needs a corr");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "this request needs a corr");
     }
     if (view->channel == 0) {
-        return session_refuse(self, view, ERR_CHANNEL, "a channel number from 1 on is needed");
+        return frame_refuse(self, view, ERR_CHANNEL, "a channel number from 1 on is needed");
     }
     if (session_channel_is_used(self, view->channel)) {
-        return session_refuse(self, view, ERR_CHANNEL, "the channel is in use");
+        return frame_refuse(self, view, ERR_CHANNEL, "the channel is in use");
     }
     if (watch->stream != NULL && watch->stream[0] != '\0') {
         int result = session_find_stream(self, view, span_of(watch->stream), (struct span){0},
@@ -28,7 +28,7 @@ int handle_watch(struct session *self, const struct frame_view *view, const Rail
             return result;
         }
     } else if (watch->group != NULL && watch->group[0] != '\0') {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "group: name its stream too");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "group: name its stream too");
     }
     return watchers_open(frontd->watchers, self, view);
 }

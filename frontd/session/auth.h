@@ -39,16 +39,17 @@ bool auth_has_expired(const struct session *session);
 /* Free the identity and the proof of a session that ends. */
 void auth_release(struct session *session);
 
-/* May the client do this? If not, the frame is refused with DENIED. */
-bool auth_allows(struct session *session, const struct frame_view *view, enum access_verb verb);
-
-/* Like auth_allows, but the rules of the user must allow it, too. */
-bool auth_allows_wish(struct session *session, const struct frame_view *view,
-                      const struct rules_wish *wish);
-/* Refuse the frame with DENIED, and log that. Returns false. */
-bool auth_deny(struct session *session, const struct frame_view *view,
-               const struct rules_wish *wish, const char *reason);
-/* Like auth_allows_wish, but the client gets no answer, and nothing is logged. */
+/* Require that the client's roles have this verb. Returns 0, or refuses the frame with DENIED. */
+MUST_USE int auth_require_verb(struct session *session, const struct frame_view *view,
+                               enum access_verb verb);
+/* Require that the client's roles and its user's rules allow the wish. Returns 0, or refuses the
+ * frame with DENIED. */
+MUST_USE int auth_require(struct session *session, const struct frame_view *view,
+                          const struct rules_wish *wish);
+/* Refuse the frame with DENIED, and write that to the audit log. Returns FRAME_ANSWERED. */
+MUST_USE int auth_refuse(struct session *session, const struct frame_view *view,
+                         const struct rules_wish *wish, const char *reason);
+/* Do the client's roles and its user's rules allow the wish? Nothing is logged. */
 bool auth_may(const struct session *session, const struct rules_wish *wish);
 /* May the client go on with this, after its rights have changed? If not, that is logged. */
 bool auth_still_allows(const struct session *session, enum access_verb verb, struct span stream,
@@ -76,8 +77,9 @@ bool auth_is_reserved(const struct session *session, enum rules_kind kind, struc
 bool auth_sees(const struct session *session, struct span stream);
 /* The same for an exchange. Those that AMQP does not use are shown to all. */
 bool auth_sees_exchange(const struct session *session, const struct catalog_exchange *exchange);
-/* Like auth_sees. If not, the frame is refused with DENIED, whether the stream exists or not. */
-bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream);
+/* Require auth_sees. Returns 0, or refuses the frame with DENIED, even if no such stream exists. */
+MUST_USE int auth_require_look(struct session *session, const struct frame_view *view,
+                               struct span stream);
 
 /* The catalogue has changed: end the connections whose credential was revoked, and give the others
  * their new rights. */

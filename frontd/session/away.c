@@ -26,8 +26,14 @@ static bool is_refused_by_hold(const struct catalog *catalog, const char *name)
 
 static bool concerns(enum away_cause cause, const struct session *session)
 {
+    if (session->is_owner) {
+        return false;
+    }
+    if (cause == AWAY_OLD_LEVEL) { /* an operator may need the `cluster` commands */
+        return (session->who.verbs & ACCESS_OPERATE) == 0 || session->frontd->ports != NULL;
+    }
     bool is_remote = !limits_address_is_loopback(&session->address);
-    return !session->is_owner && (cause == AWAY_REMOVED || is_remote || session->who.user != NULL);
+    return cause == AWAY_REMOVED || is_remote || session->who.user != NULL;
 }
 
 const char *away_refusal(const struct away *self, const struct session *session)

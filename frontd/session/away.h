@@ -12,6 +12,7 @@ struct session;
 /* Several causes may hold at once; a client is told the first one that concerns it. */
 enum away_cause {
     AWAY_REMOVED,       /* all clients; the connected ones are sent away */
+    AWAY_OLD_LEVEL,     /* all but operators at the native port; they are sent away, too */
     AWAY_OLD_CATALOGUE, /* clients with a token or on other machines; they are sent away, too */
     AWAY_ON_HOLD,       /* those of them that the hold refuses; connected ones stay */
     AWAY_CAUSE_COUNT,

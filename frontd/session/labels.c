@@ -115,22 +115,22 @@ static int check_user(const struct session *session, struct change *change, stru
 
 /* --- the request for raftd --- */
 
-bool labels_fit_ensure(struct session *session, const struct frame_view *view, struct buf *body)
+int labels_fit_ensure(struct session *session, const struct frame_view *view, struct buf *body)
 {
     const struct frontd *frontd = session->frontd;
     struct change change = change_of(session, buf_span(body));
     if (!gateway_state_is_given(&change.wanted)) {
-        return true;
+        return 0;
     }
     if (!catalog_is_known(frontd->catalog) || freshness_is_stuck(frontd->freshness)) {
-        return session_refuse(session, view, ERR_NO_QUORUM,
-                              "this node does not have the current catalogue") != 0;
+        return frame_refuse(session, view, ERR_NO_QUORUM,
+                            "this node does not have the current catalogue");
     }
     LOCAL_BUF(problem);
     bool is_gateway = session->has_marked_corrs;
     int error = is_gateway ? 0 : check_user(session, &change, &problem);
     if (error != 0) {
-        return session_refuse(session, view, error, buf_text(&problem)) != 0;
+        return frame_refuse(session, view, error, buf_text(&problem));
     }
     LOCAL_SECRET(spec);
     gateway_state_write(&change.wanted, change.spec, &spec);
@@ -141,7 +141,7 @@ bool labels_fit_ensure(struct session *session, const struct frame_view *view, s
     }
     LOCAL_SECRET(fitted);
     buf_set(body, ensure_view_write(&fitted, &change.ensure));
-    return true;
+    return 0;
 }
 
 struct span labels_fit_new_group(struct span spec, struct buf *room)

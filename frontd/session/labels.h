@@ -12,9 +12,10 @@
 
 #include "frontd/session/session.h"
 
-/* Rewrite the packed Ensure in `body`, whose names are valid, by these rules. Returns false if the
- * frame was refused. */
-bool labels_fit_ensure(struct session *session, const struct frame_view *view, struct buf *body);
+/* Rewrite the packed Ensure in `body`, whose names are valid, by these rules. Returns 0 or
+ * FRAME_ANSWERED. */
+MUST_USE int labels_fit_ensure(struct session *session, const struct frame_view *view,
+                               struct buf *body);
 
 /* Return the specification of a group that a consumer creates, with only such state as a gateway
  * would write: `spec` itself, or bytes in the empty buffer `room`. */

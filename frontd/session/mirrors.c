@@ -10,7 +10,6 @@
 
 #include "frontd/catalog/kinds.h"
 #include "frontd/session/auth.h"
-#include "frontd/session/spec_rights.h"
 
 enum { MIRRORS_MAX = 100 }; /* each is a process on every node, and all must fit into one frame */
 _Static_assert(ENSURE__NAME == DESCRIBE__NAME && DELETE__NAME == DESCRIBE__NAME &&
@@ -65,8 +64,7 @@ static bool is_own_change(const struct session *session, const struct frame_view
     }
     if (view->field == FRAME__DELETE && head.kind == RAILGUN__KIND__KIND_STREAM) {
         struct delete_view ask = delete_view(view->body); /* to copy it anew; the same check */
-        return span_is(ask.copy_of, session->mirror) && !ask.now &&
-               catalog_mode(session->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
+        return span_is(ask.copy_of, session->mirror) && !ask.now;
     }
     return (view->field == FRAME__ENSURE || view->field == FRAME__DELETE) &&
            head.kind == RAILGUN__KIND__KIND_GROUP && span_is(owner, session->mirror);
@@ -75,9 +73,6 @@ static bool is_own_change(const struct session *session, const struct frame_view
 /* Is this a change with which the copier brings the outcomes of Kafka's transactions? */
 static bool brings_outcomes(const struct session *session, const struct frame_view *view)
 {
-    if (catalog_mode(session->frontd->catalog)->level < CLUSTER_LEVEL_FIVE) {
-        return false;
-    }
     if (view->field == FRAME__TRANSACT) {
         struct transact_view ask = transact_view(view->body);
         return ask.op == RAILGUN__TRANSACT__OP__COMMIT && ask.stream.size != 0 &&
@@ -105,46 +100,43 @@ static bool deletes_copied_group(const struct session *session, const struct fra
     return group != NULL && group_spec_view(group->spec).copied;
 }
 
-bool mirrors_allow_frame(struct session *session, const struct frame_view *view)
+int mirrors_check_frame(struct session *session, const struct frame_view *view)
 {
     if (session->mirror == NULL) {
         struct span name = describe_view(view->body).name; /* they begin like a Describe */
         const struct catalog_stream *stream = session_stream(session, name);
         if (deletes_copied_group(session, view, stream)) {
-            return auth_deny(session, view, NULL,
-                             "a mirror copies this group: delete the original");
+            return auth_refuse(session, view, NULL,
+                               "a mirror copies this group: delete the original");
         }
-        return stream == NULL || !stream->is_mirror || auth_allows(session, view, ACCESS_OPERATE);
+        bool is_mirror = stream != NULL && stream->is_mirror;
+        return is_mirror ? auth_require_verb(session, view, ACCESS_OPERATE) : 0;
     }
     bool is_current = is_current_copier(session);
     if (view->field == FRAME__PING || view->field == FRAME__PONG || view->field == FRAME__LIST ||
         view->field == FRAME__DESCRIBE || view->field == FRAME__READ ||
         view->field == FRAME__READ_STATE) {
-        return true;
+        return 0;
     }
     if (!is_current) {
-        return session_refuse(session, view, ERR_FENCED, "the mirror was changed or deleted") != 0;
+        return frame_refuse(session, view, ERR_FENCED, "the mirror was changed or deleted");
     }
-    return is_own_change(session, view) || brings_outcomes(session, view) ||
-           auth_deny(session, view, NULL, "a copier changes only its own copies");
+    if (is_own_change(session, view) || brings_outcomes(session, view)) {
+        return 0;
+    }
+    return auth_refuse(session, view, NULL, "a copier changes only its own copies");
 }
 
-bool mirrors_allow_ensure(struct session *session, const struct frame_view *view,
-                          const Railgun__Ensure *ensure)
+int mirrors_check_ensure(struct session *session, const struct frame_view *view,
+                         const Railgun__Ensure *ensure)
 {
     const Railgun__StreamSpec *spec = ensure->stream;
     if ((spec == NULL || (spec->mirror == NULL && spec->copy_of == NULL && !spec->has_frozen)) &&
         (ensure->group_spec == NULL || !ensure->group_spec->copied)) {
-        return true;
+        return 0;
     }
-    if (!auth_allows(session, view, ACCESS_OPERATE) ||
-        !spec_rights_allow_level(session, view, CLUSTER_LEVEL_FOUR,
-                                 "a mirror or a frozen stream")) {
-        return false;
-    }
-    if (spec != NULL && spec->mirror != NULL && span_of_field(spec->mirror->exclude).size != 0 &&
-        !spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "mirror.exclude")) {
-        return false;
+    if (auth_require_verb(session, view, ACCESS_OPERATE) != 0) {
+        return FRAME_ANSWERED;
     }
     bool is_new = spec != NULL && spec->mirror != NULL &&
                   session_stream(session, span_of_field(ensure->name)) == NULL;
@@ -152,8 +144,7 @@ bool mirrors_allow_ensure(struct session *session, const struct frame_view *view
     for (size_t at = 0; is_new && next_mirror(session->frontd->catalog, &at) != NULL;) {
         count++;
     }
-    return count < MIRRORS_MAX ||
-           session_refuse(session, view, ERR_QUOTA, "100 mirrors exist") != 0;
+    return count < MIRRORS_MAX ? 0 : frame_refuse(session, view, ERR_QUOTA, "100 mirrors exist");
 }
 
 void mirrors_append(const struct catalog *catalog, struct buf *out)

@@ -8,11 +8,13 @@
 #include "frontd/catalog/catalog.h"
 #include "frontd/session/session.h"
 
-/* These refuse the frame if they return false. */
-/* For each frame of a copier, and for the Ensure, Delete and Lock of other clients. */
-bool mirrors_allow_frame(struct session *session, const struct frame_view *view);
-bool mirrors_allow_ensure(struct session *session, const struct frame_view *view,
-                          const Railgun__Ensure *ensure);
+/* The checks return 0 or FRAME_ANSWERED. */
+
+/* Check each frame of a copier, and the Ensure, Delete and Lock of other clients. */
+MUST_USE int mirrors_check_frame(struct session *session, const struct frame_view *view);
+/* Check the settings of mirrors, copies and frozen streams in an Ensure. */
+MUST_USE int mirrors_check_ensure(struct session *session, const struct frame_view *view,
+                                  const Railgun__Ensure *ensure);
 
 /* Append the mirrors of all namespaces to a PushPage. */
 void mirrors_append(const struct catalog *catalog, struct buf *out);

@@ -14,7 +14,6 @@
 #include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
 
-#include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
 #include "frontd/session/mirrors.h"
@@ -100,31 +99,24 @@ static bool is_redirection(const struct catalog_group *group, const Railgun__Ens
             (push->has_format && (uint64_t) push->format != current.format));
 }
 
-bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
-                         const Railgun__Ensure *ensure)
+int pushes_check_ensure(struct session *session, const struct frame_view *view,
+                        const Railgun__Ensure *ensure)
 {
     const struct frontd *frontd = session->frontd;
     const Railgun__PushSpec *push = ensure->group_spec->push;
     struct rules_wish wish = {ACCESS_SUB, RULES_STREAM, span_of_field(ensure->name),
                               span_of_field(ensure->group)};
     if (!catalog_is_known(frontd->catalog)) {
-        return session_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable") != 0;
-    }
-    /* A leader of the previous release would make an ordinary group. */
-    if (catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS &&
-        frontd->peers->node_count > 1) {
-        return session_refuse(session, view, ERR_UNSUPPORTED,
-                              "a push needs level 3. When all nodes have this version, run "
-                              "`adminctl cluster upgrade`") != 0;
+        return frame_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable");
     }
     if (span_of_field(push->url).size == 0) {
-        return session_refuse(session, view, ERR_BAD_CONFIG,
-                              "push.url: needed with each other field of a push") != 0;
+        return frame_refuse(session, view, ERR_BAD_CONFIG,
+                            "push.url: needed with each other field of a push");
     }
     if (url_is_cut(span_of(push->url))) {
-        return session_refuse(session, view, session->mirror != NULL ? ERR_BAD_CONFIG : ERR_DENIED,
-                              "push.url: it is cut after the host, because the user who read it "
-                              "lacks the right manage for the push") != 0;
+        return frame_refuse(session, view, session->mirror != NULL ? ERR_BAD_CONFIG : ERR_DENIED,
+                            "push.url: it is cut after the host, because the user who read it "
+                            "lacks the right manage for the push");
     }
     const struct catalog_stream *stream = session_stream(session, wish.name);
     const struct catalog_group *group =
@@ -133,12 +125,14 @@ bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
     bool is_inert = push->secret == NULL && ensure->mode == RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
     if (!is_inert &&
         !may_read(named_rules_of(session), session->who.verbs, wish.name, wish.group)) {
-        return auth_deny(session, view, &wish, "the maker of a push needs sub or consume for it");
+        return auth_refuse(session, view, &wish, "the maker of a push needs sub or consume for it");
     }
     wish.verb = ACCESS_MANAGE;
-    return !is_redirection(group, ensure) || auth_may(session, &wish) ||
-           auth_deny(session, view, &wish,
-                     "another URL, format, secret or header of a push needs manage");
+    if (!is_redirection(group, ensure) || auth_may(session, &wish)) {
+        return 0;
+    }
+    return auth_refuse(session, view, &wish,
+                       "another URL, format, secret or header of a push needs manage");
 }
 
 void pushes_pack_ensure(const struct session *session, const Railgun__Ensure *ensure,
@@ -307,7 +301,7 @@ int pushes_answer_pushd(struct session *session, const struct frame_view *view,
 {
     const struct frontd *frontd = session->frontd;
     if (!session->is_owner) {
-        return session_refuse(session, view, ERR_DENIED, "to_serve: only for pushd");
+        return frame_refuse(session, view, ERR_DENIED, "to_serve: only for pushd");
     }
     union address listens = {0};
     socklen_t size = 0;
@@ -327,6 +321,5 @@ int pushes_answer_pushd(struct session *session, const struct frame_view *view,
         }
     }
     pb_end(&body, page);
-    session_send(session, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
-    return 0;
+    return session_reply(session, view, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
 }

@@ -13,9 +13,9 @@
 bool pushes_is_in_spec(struct span group_spec);
 bool pushes_posts_batches(const struct catalog_group *group);
 
-/* May the client send this Ensure, which has a PushSpec? If not, the frame is refused. */
-bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
-                         const Railgun__Ensure *ensure);
+/* Check the rights for an Ensure that has a PushSpec. Returns 0 or FRAME_ANSWERED. */
+MUST_USE int pushes_check_ensure(struct session *session, const struct frame_view *view,
+                                 const Railgun__Ensure *ensure);
 /* Append that Ensure with the client's user as the maker. */
 void pushes_pack_ensure(const struct session *session, const Railgun__Ensure *ensure,
                         struct buf *out);
@@ -38,8 +38,8 @@ void pushes_finish_info(const struct session *session, struct span numbers, size
  * Append the state that counts. */
 void pushes_finish_item(struct span own, size_t start, struct buf *out);
 
-/* Answer a List with `to_serve`. Returns 0. */
-int pushes_answer_pushd(struct session *session, const struct frame_view *view,
-                        const Railgun__PushQuery *query);
+/* Answer a List with `to_serve`. Returns a frame result. */
+MUST_USE int pushes_answer_pushd(struct session *session, const struct frame_view *view,
+                                 const Railgun__PushQuery *query);
 
 #endif

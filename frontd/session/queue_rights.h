@@ -5,15 +5,15 @@
 
 #include "frontd/session/session.h"
 
-/* Returns ERR_AGAIN while a lone node goes to the level that this Ensure needs, else 0. */
-int queue_rights_raise_level(struct session *session, struct span ensure);
+/* The checks return 0 or FRAME_ANSWERED. */
 
-/* These return false if the frame was refused. The names of the Ensure are valid. */
-bool queue_rights_allow_ensure(struct session *session, const struct frame_view *view,
-                               const Railgun__Ensure *ensure);
-/* The end of a queue's group is that of its stream. Other groups need nothing here. */
-bool queue_rights_allow_end(struct session *session, const struct frame_view *view,
-                            struct span stream, struct span group);
+/* Check the routes that an Ensure adds. The names in the Ensure must be valid. */
+MUST_USE int queue_rights_check_ensure(struct session *session, const struct frame_view *view,
+                                       const Railgun__Ensure *ensure);
+/* Check a request that ends a group. A queue ends with its group, so that needs `manage` for the
+ * queue's stream. Other groups need nothing here. */
+MUST_USE int queue_rights_check_end(struct session *session, const struct frame_view *view,
+                                    struct span stream, struct span group);
 /* Would dead letters with this dlq.stream and dlq.note go to the relay, which may not exist yet? */
 bool queue_rights_feeds_relay(const struct session *session, struct span stream, struct span note);
 

@@ -204,9 +204,8 @@ int quotas_check_publish(struct session *session, const struct frame_view *view)
     }
     if (view->corr != 0 &&
         now_ms >= session->held_since_ms + session->frontd->settings->request_timeout_ms) {
-        return session_refuse_step(
-            session, view, may_be_done(view) ? ERR_TIMEOUT : ERR_THROTTLED,
-            "the namespace publishes more bytes a second than its quota allows");
+        return frame_refuse(session, view, may_be_done(view) ? ERR_TIMEOUT : ERR_THROTTLED,
+                            "the namespace publishes more bytes a second than its quota allows");
     }
     loop_timer_ensure(session->frontd->loop, &quota->of->timer, RETRY_MS);
     return ERR_AGAIN;

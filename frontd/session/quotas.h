@@ -30,9 +30,9 @@ uint64_t quotas_publish_window(struct session *session);
 uint64_t quotas_publish_rate(const struct session *session);
 /* The catalogue has changed: tell the clients their new share if the allowed rate is another. */
 void quotas_catalog_changed(struct quotas *self);
-/* May the session publish this frame now? Returns 0 if so; ERR_AGAIN if the frame must wait; or 1
- * if it was refused and answered, because it has waited as long as the request timeout allows. */
-int quotas_check_publish(struct session *session, const struct frame_view *view);
+/* May the session publish this frame now? Returns a frame result. A frame over the rate waits, and
+ * is refused when it has waited for the request timeout. */
+MUST_USE int quotas_check_publish(struct session *session, const struct frame_view *view);
 /* How long would a frame wait that the session publishes now? */
 uint64_t quotas_wait_ms(const struct session *session);
 /* Count the bytes of a frame that the session has published. */

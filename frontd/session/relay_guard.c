@@ -24,8 +24,8 @@ static bool ends_working_relay(const struct session *session, const Railgun__Del
            spec.copy_of.size == 0 && !spec.restoring;
 }
 
-bool relay_guard_allows(struct session *session, const struct frame_view *view,
-                        const Railgun__Delete *what)
+int relay_guard_check(struct session *session, const struct frame_view *view,
+                      const Railgun__Delete *what)
 {
     static const char detail[] = "the queues of this vhost need it. First delete them, or run: "
                                  "adminctl stream freeze " AMQP_RELAY_STREAM;
@@ -33,8 +33,7 @@ bool relay_guard_allows(struct session *session, const struct frame_view *view,
                        (session->who.verbs & ACCESS_ROOT) != 0;
     if (session->mirror != NULL || is_replaced || !ends_working_relay(session, what) ||
         !named_rules_have_queues(named_rules_of(session))) {
-        return true;
+        return 0;
     }
-    (void) session_refuse(session, view, ERR_BAD_CONFIG, detail); /* always returns 0 */
-    return false;
+    return frame_refuse(session, view, ERR_BAD_CONFIG, detail);
 }

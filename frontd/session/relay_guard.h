@@ -5,8 +5,8 @@
 
 #include "frontd/session/session.h"
 
-/* Returns false if the frame was refused. The names of the Delete are valid. */
-bool relay_guard_allows(struct session *session, const struct frame_view *view,
-                        const Railgun__Delete *what);
+/* Check a Delete, whose names must be valid. Returns 0 or FRAME_ANSWERED. */
+MUST_USE int relay_guard_check(struct session *session, const struct frame_view *view,
+                               const Railgun__Delete *what);
 
 #endif

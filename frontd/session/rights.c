@@ -16,20 +16,19 @@
 #include "frontd/session/named_rules.h"
 #include "frontd/session/first_partition.h"
 
-bool auth_deny(struct session *session, const struct frame_view *view,
-               const struct rules_wish *wish, const char *reason)
+int auth_refuse(struct session *session, const struct frame_view *view,
+                const struct rules_wish *wish, const char *reason)
 {
     audit_denial(session, wish, reason);
-    (void) session_refuse(session, view, ERR_DENIED, reason); /* returns 0 */
-    return false;
+    return frame_refuse(session, view, ERR_DENIED, reason);
 }
 
-bool auth_allows(struct session *session, const struct frame_view *view, enum access_verb verb)
+int auth_require_verb(struct session *session, const struct frame_view *view, enum access_verb verb)
 {
     char reason[64];
     char detail[128];
     if ((session->who.verbs & verb) != 0) {
-        return true;
+        return 0;
     }
     (void) snprintf(reason, sizeof(reason), "this needs the role %s", role_with(verb));
     (void) snprintf(
@@ -37,8 +36,7 @@ bool auth_allows(struct session *session, const struct frame_view *view, enum ac
         protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field)->name,
         reason);
     audit_denial(session, NULL, detail);
-    (void) session_refuse(session, view, ERR_DENIED, reason); /* returns 0 */
-    return false;
+    return frame_refuse(session, view, ERR_DENIED, reason);
 }
 
 bool auth_may(const struct session *session, const struct rules_wish *wish)
@@ -87,11 +85,11 @@ static const char *wish_problem(const struct session *session, const struct rule
     return detail;
 }
 
-bool auth_allows_wish(struct session *session, const struct frame_view *view,
-                      const struct rules_wish *wish)
+int auth_require(struct session *session, const struct frame_view *view,
+                 const struct rules_wish *wish)
 {
     const char *problem = wish_problem(session, wish, span_of(""));
-    return problem == NULL || auth_deny(session, view, wish, problem);
+    return problem != NULL ? auth_refuse(session, view, wish, problem) : 0;
 }
 
 static bool allows_or_logs(const struct session *session, const struct rules_wish *wish)
@@ -202,9 +200,10 @@ bool auth_sees_exchange(const struct session *session, const struct catalog_exch
     return false;
 }
 
-bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream)
+int auth_require_look(struct session *session, const struct frame_view *view, struct span stream)
 {
-    return auth_sees(session, stream) ||
-           auth_deny(session, view, &(struct rules_wish){ACCESS_FREE, RULES_STREAM, stream, {0}},
-                     "no rule is about this stream");
+    const struct rules_wish wish = {ACCESS_FREE, RULES_STREAM, stream, {0}};
+    return auth_sees(session, stream)
+               ? 0
+               : auth_refuse(session, view, &wish, "no rule is about this stream");
 }

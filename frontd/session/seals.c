@@ -38,20 +38,20 @@ static const char *removal_problem(const struct jet_object *config, const struct
     return NULL;
 }
 
-bool seals_allow_frame(struct session *session, const struct frame_view *view)
+int seals_check_frame(struct session *session, const struct frame_view *view)
 {
     bool is_ensure = view->field == FRAME__ENSURE;
     /* The NATS gateway has made JetStream's own checks, and a copier follows its source. */
     if ((!is_ensure && view->field != FRAME__PURGE && view->field != FRAME__REMOVE) ||
         strcmp(session->outlet->protocol, "nats") == 0 || session->mirror != NULL) {
-        return true;
+        return 0;
     }
     const struct catalog_stream *stream =
         session_stream(session, is_ensure                     ? ensure_view(view->body).name
                                 : view->field == FRAME__PURGE ? purge_view(view->body).stream
                                                               : remove_view(view->body).stream);
     if (stream == NULL) {
-        return true;
+        return 0;
     }
     LOCAL_OBJECT(config);
     jet_settings_read(&config, GATEWAY_STREAM, stream->spec);
@@ -59,5 +59,5 @@ bool seals_allow_frame(struct session *session, const struct frame_view *view)
     if (jet_flag(&config, "sealed") && (!is_ensure || changes_contents(stream, view->body))) {
         problem = JET_STREAM_IS_SEALED;
     }
-    return problem == NULL || session_refuse(session, view, ERR_DENIED, problem) != 0;
+    return problem != NULL ? frame_refuse(session, view, ERR_DENIED, problem) : 0;
 }

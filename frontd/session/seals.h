@@ -5,7 +5,7 @@
 
 #include "frontd/session/session.h"
 
-/* Refuses the frame if it returns false. */
-bool seals_allow_frame(struct session *session, const struct frame_view *view);
+/* Check an Ensure, Purge or Remove against these settings. Returns 0 or FRAME_ANSWERED. */
+MUST_USE int seals_check_frame(struct session *session, const struct frame_view *view);
 
 #endif

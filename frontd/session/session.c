@@ -136,7 +136,7 @@ void session_send_error(struct session *self, uint32_t channel, uint64_t corr, i
     session_send(self, channel, corr, BODY(ERROR), buf_span(&body));
 }
 
-void session_refuse_as_is(struct session *self, const struct frame_view *view, int error,
+void session_send_refusal(struct session *self, const struct frame_view *view, int error,
                           const char *detail)
 {
     struct session_refusal *refusal = &self->unreported;
@@ -154,8 +154,7 @@ void session_refuse_as_is(struct session *self, const struct frame_view *view, i
     session_send_error(self, view->channel, view->corr, error, detail);
 }
 
-int session_refuse(struct session *self, const struct frame_view *view, int error,
-                   const char *detail)
+int frame_refuse(struct session *self, const struct frame_view *view, int error, const char *detail)
 {
     /* What an outdated catalogue lacks may exist. */
     if ((error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) &&
@@ -163,8 +162,8 @@ int session_refuse(struct session *self, const struct frame_view *view, int erro
         error = ERR_NO_QUORUM;
         detail = NODE_IS_OUTDATED;
     }
-    session_refuse_as_is(self, view, error, detail);
-    return 0;
+    session_send_refusal(self, view, error, detail);
+    return FRAME_ANSWERED;
 }
 
 int session_reply(struct session *self, const struct frame_view *view, uint32_t field,
@@ -173,7 +172,7 @@ int session_reply(struct session *self, const struct frame_view *view, uint32_t 
     if (view->corr != 0) {
         session_send(self, view->channel, view->corr, field, body);
     }
-    return 0;
+    return FRAME_ANSWERED;
 }
 
 void session_answer(const struct request *request, uint32_t field, struct span body)
@@ -277,11 +276,10 @@ int session_request(struct session *self, const struct frame_view *view, request
         return ERR_AGAIN;
     }
     if (self->frontd->is_grace_over) {
-        return session_refuse_step(self, view, ERR_GOING_AWAY, NULL);
+        return frame_refuse(self, view, ERR_GOING_AWAY, NULL);
     }
     if (session_corr_is_open(self, view->corr)) {
-        return session_refuse_step(self, view, ERR_BAD_REQUEST,
-                                   "corr is in use by an open request");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "corr is in use by an open request");
     }
     struct request *request = frontd_request_new(self->frontd, done);
     request->session = self;
@@ -299,7 +297,7 @@ int session_query(struct session *self, const struct frame_view *view, request_d
 {
     if (view->corr == 0) {
         /* only counts the error: a request with corr 0 gets no answer */
-        return session_refuse_step(self, view, ERR_BAD_REQUEST, NULL);
+        return frame_refuse(self, view, ERR_BAD_REQUEST, NULL);
     }
     return session_request(self, view, done, ret_request);
 }
@@ -326,49 +324,56 @@ const char *session_name_problem(const char *what, struct span name, char *out, 
     return out;
 }
 
+/* Refuse a frame that names a stream which the catalogue here lacks, or let the frame wait. */
+static int refuse_unknown_stream(struct session *self, const struct frame_view *view,
+                                 struct span name, int unknown_error)
+{
+    struct frontd *frontd = self->frontd;
+    char text[128];
+    const char *problem = session_name_problem("stream", name, text, sizeof(text));
+    if (problem != NULL) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
+    }
+    if (catalog_find_deleted(frontd->catalog, self->namespace_, name) != NULL) {
+        return frame_refuse(self, view, ERR_STREAM_DELETED, NULL);
+    }
+    if (!to_raftd_is_fresh(frontd->raftd, &self->catalog_mark)) {
+        return ERR_AGAIN;
+    }
+    if (freshness_is_stuck(frontd->freshness)) {
+        return frame_refuse(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
+    }
+    if (!catalog_is_known(frontd->catalog)) {
+        return frame_await_catalog(self, view);
+    }
+    LOCAL_BUF(hint);
+    const struct catalog_stream *target =
+        timer_tables_target_by_name(frontd->catalog, self->namespace_, name);
+    return frame_refuse(self, view, unknown_error,
+                        target != NULL ? timer_tables_explain(target, &hint) : NULL);
+}
+
 int session_find_stream(struct session *self, const struct frame_view *view, struct span name,
                         struct span pin, int unknown_error,
                         const struct catalog_stream **ret_stream)
 {
-    struct frontd *frontd = self->frontd;
-    const struct catalog_stream *stream =
-        catalog_find_stream(frontd->catalog, self->namespace_, name);
+    const struct frontd *frontd = self->frontd;
+    const struct catalog_stream *stream = session_stream(self, name);
     if (stream == NULL) {
-        char text[128];
-        const char *problem = session_name_problem("stream", name, text, sizeof(text));
-        if (problem != NULL) {
-            (void) session_refuse(self, view, ERR_BAD_REQUEST, problem);
-        } else if (catalog_find_deleted(frontd->catalog, self->namespace_, name) != NULL) {
-            (void) session_refuse(self, view, ERR_STREAM_DELETED, NULL);
-        } else if (!to_raftd_is_fresh(frontd->raftd, &self->catalog_mark)) {
-            return ERR_AGAIN;
-        } else if (freshness_is_stuck(frontd->freshness)) {
-            (void) session_refuse(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
-        } else if (catalog_is_known(frontd->catalog)) {
-            LOCAL_BUF(hint);
-            const struct catalog_stream *target =
-                timer_tables_target_by_name(frontd->catalog, self->namespace_, name);
-            (void) session_refuse(self, view, unknown_error,
-                                  target != NULL ? timer_tables_explain(target, &hint) : NULL);
-        } else if (frontd_is_starting(frontd)) {
-            return ERR_AGAIN;
-        } else {
-            (void) session_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
-        }
-        return 1;
+        return refuse_unknown_stream(self, view, name, unknown_error);
     }
     /* With several replicas, the leader hears of a change from the others. The only one may be on
      * this node, and hear of nobody. */
     if (!stream->is_replicated && freshness_is_stuck(frontd->freshness) &&
         freshness_lacks_stream(frontd->freshness, stream->log_group)) {
-        return session_refuse_step(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
+        return frame_refuse(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
     }
     if (pin.size != 0 && !span_equal(pin, uuid_span(&stream->id))) {
         LOCAL_BUF(body);
         answer_error_body(&body, ERR_STREAM_CHANGED, NULL);
         pb_append_bytes(&body, ERROR__STREAM_ID, uuid_span(&stream->id));
         session_send_error_body(self, view->channel, view->corr, buf_span(&body));
-        return 1;
+        return FRAME_ANSWERED;
     }
     self->catalog_mark = 0;
     *ret_stream = stream;
@@ -394,36 +399,5 @@ int session_find_group(struct session *self, const struct frame_view *view,
                        const struct catalog_group **ret_group)
 {
     *ret_group = catalog_find_group(self->frontd->catalog, stream, name);
-    if (*ret_group == NULL) {
-        (void) session_refuse(self, view, ERR_NOT_FOUND, "no such group");
-    }
-    return *ret_group == NULL;
-}
-
-int session_need_level(struct session *self, const struct frame_view *view, const char *feature)
-{
-    return session_need_level_of(self, view, CLUSTER_LEVEL_GROUPS, feature);
-}
-
-int session_need_level_of(struct session *self, const struct frame_view *view, uint32_t level,
-                          const char *feature)
-{
-    struct frontd *frontd = self->frontd;
-    if (catalog_mode(frontd->catalog)->level >= level) {
-        return 0;
-    }
-    int error = frontd->peers->node_count > 1 ? ERR_UNSUPPORTED
-                                              : to_raftd_raise_level(frontd->raftd, level);
-    if (error == ERR_AGAIN) {
-        return error;
-    }
-    if (error == ERR_NO_QUORUM) {
-        return session_refuse_step(self, view, error, "raftd is not reachable");
-    }
-    LOCAL_BUF(detail);
-    buf_printf(
-        &detail,
-        "%s needs level %u. When all nodes have this version, run `adminctl cluster upgrade`",
-        feature, level);
-    return session_refuse_step(self, view, error, buf_text(&detail));
+    return *ret_group != NULL ? 0 : frame_refuse(self, view, ERR_NOT_FOUND, "no such group");
 }

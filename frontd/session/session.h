@@ -8,6 +8,7 @@
 
 #include "common/access/rules.h"
 #include "common/access/token.h"
+#include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/base/payload.h"
@@ -146,11 +147,20 @@ static inline struct span span_of_field(const char *text)
     return span_of(text != NULL ? text : "");
 }
 
-/* Handles a frame. Returns 0 when the frame is done, even if the answer was an error; or ERR_AGAIN
- * to get it again later. Other errors close the connection. A handler may pass on the 1 of a step
- * that has refused the frame, which means the same as 0. */
-typedef int session_handler_fn(struct session *self, const struct frame_view *view,
-                               struct payload *owner);
+/* Each function that may answer a frame returns a *frame result*:
+ *
+ *     0               The caller goes on. From a handler: the frame was carried out or passed on.
+ *     FRAME_ANSWERED  The frame has its answer, usually an Error. The caller must stop.
+ *     ERR_AGAIN       The frame must wait, and is handled again later.
+ *     other errors    The connection is closed.
+ *
+ * So a caller returns each result other than 0. A function that returns `bool` sends nothing. */
+enum { FRAME_ANSWERED = 1 };
+#define MUST_USE __attribute__((warn_unused_result))
+
+/* Handle a frame, whose bytes belong to `owner`. Returns a frame result. */
+typedef MUST_USE int session_handler_fn(struct session *self, const struct frame_view *view,
+                                        struct payload *owner);
 
 /* `name` must be valid. If it is NULL or empty, the namespace stays as it is. */
 void session_set_namespace(struct session *self, const char *name);
@@ -177,25 +187,28 @@ const char *session_frame_problem(const struct session *self, struct span meta, 
 /* Answer a request with an Error, unless corr is 0. `detail` may be NULL. */
 void session_send_error(struct session *self, uint32_t channel, uint64_t corr, int error,
                         const char *detail);
-/* Answer the request in `view` with an Error. Always returns 0, for use with `return`. */
-int session_refuse(struct session *self, const struct frame_view *view, int error,
-                   const char *detail);
-
-/* The same, also if an outdated catalogue may be the cause of NOT_FOUND. */
-void session_refuse_as_is(struct session *self, const struct frame_view *view, int error,
+/* Refuse the frame with an Error, and return FRAME_ANSWERED. `detail` may be NULL. While the
+ * catalogue is outdated, NOT_FOUND and STREAM_DELETED become NO_QUORUM: the object may exist. */
+MUST_USE int frame_refuse(struct session *self, const struct frame_view *view, int error,
+                          const char *detail);
+/* Send exactly this Error for the frame. It is for code that has no caller to stop, such as a
+ * timeout. If an ephemeral message has no corr, the next Ping that flushes gets the Error. */
+void session_send_refusal(struct session *self, const struct frame_view *view, int error,
                           const char *detail);
 
-/* The same in a step of a handler. Returns 1, so that the handler does not go on. */
-static inline int session_refuse_step(struct session *self, const struct frame_view *view,
-                                      int error, const char *detail)
+/* The frame needs the catalogue, which has not arrived. Returns ERR_AGAIN while frontd is starting,
+ * and later refuses the frame with NO_QUORUM. */
+MUST_USE static inline int frame_await_catalog(struct session *self, const struct frame_view *view)
 {
-    session_refuse_as_is(self, view, error, detail);
-    return 1;
+    if (frontd_is_starting(self->frontd)) {
+        return ERR_AGAIN;
+    }
+    return frame_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
 }
 
-/* Answer the request in `view`, unless its corr is 0. Always returns 0. */
-int session_reply(struct session *self, const struct frame_view *view, uint32_t field,
-                  struct span body);
+/* Answer the frame, unless its corr is 0. Returns FRAME_ANSWERED. */
+MUST_USE int session_reply(struct session *self, const struct frame_view *view, uint32_t field,
+                           struct span body);
 /* Send an Error that has further fields, unless corr is 0. */
 void session_send_error_body(struct session *self, uint32_t channel, uint64_t corr,
                              struct span body);
@@ -218,14 +231,14 @@ request_done_fn session_pass_answer;
 
 /* --- requests --- */
 
-/* Open a request for the frame. Returns 0; ERR_AGAIN if too many are open; or 1 if the frame was
- * refused and answered. Pass the request to an upstream, or release it with frontd_request_end. */
-int session_request(struct session *self, const struct frame_view *view, request_done_fn *done,
-                    struct request **ret_request);
+/* Open a request for the frame. Returns a frame result: ERR_AGAIN if too many requests are open.
+ * Pass the request to an upstream, or release it with frontd_request_end. */
+MUST_USE int session_request(struct session *self, const struct frame_view *view,
+                             request_done_fn *done, struct request **ret_request);
 /* Like session_request, for requests that only ask for something: refused if corr is 0, because
  * nobody would get the answer. */
-int session_query(struct session *self, const struct frame_view *view, request_done_fn *done,
-                  struct request **ret_request);
+MUST_USE int session_query(struct session *self, const struct frame_view *view,
+                           request_done_fn *done, struct request **ret_request);
 /* Is the correlation number in use by an open request? 0 never is. */
 bool session_corr_is_open(const struct session *self, uint64_t corr);
 /* Mark the correlation number as used, or as free again. */
@@ -234,29 +247,22 @@ void session_corr_close(struct session *self, uint64_t corr);
 /* Remove a finished request from the session. */
 void session_request_end(struct session *self, struct request *request);
 
-/* `feature` needs level 3, to which a node that is alone goes now. Returns 0; ERR_AGAIN meanwhile;
- * or 1 if the frame was refused. Call it only when the catalogue is known. */
-int session_need_level(struct session *self, const struct frame_view *view, const char *feature);
-/* The same for any level. */
-int session_need_level_of(struct session *self, const struct frame_view *view, uint32_t level,
-                          const char *feature);
-
 /* --- names --- */
 
-/* Find a stream. `pin` is the stream_id that the client expects, or empty. Returns 0; ERR_AGAIN
- * before the first catalogue; or 1 if refused, with `unknown_error` if there is no such stream. */
-int session_find_stream(struct session *self, const struct frame_view *view, struct span name,
-                        struct span pin, int unknown_error,
-                        const struct catalog_stream **ret_stream);
+/* Find a stream. `pin` is the stream_id that the client expects, or empty. Returns a frame
+ * result. If there is no such stream, the frame is refused with `unknown_error`. */
+MUST_USE int session_find_stream(struct session *self, const struct frame_view *view,
+                                 struct span name, struct span pin, int unknown_error,
+                                 const struct catalog_stream **ret_stream);
 /* The same with NOT_FOUND, for a request about `group` (empty: about none). A consumer at another
  * frontd may just have created it. So if it is unknown, the frame waits for a fresh catalogue. */
-int session_find_stream_of(struct session *self, const struct frame_view *view, struct span name,
-                           struct span pin, struct span group,
-                           const struct catalog_stream **ret_stream);
-/* Find a group in the catalogue. Returns 0, or 1 if the request was refused with NOT_FOUND. */
-int session_find_group(struct session *self, const struct frame_view *view,
-                       const struct catalog_stream *stream, struct span name,
-                       const struct catalog_group **ret_group);
+MUST_USE int session_find_stream_of(struct session *self, const struct frame_view *view,
+                                    struct span name, struct span pin, struct span group,
+                                    const struct catalog_stream **ret_stream);
+/* Find a group in the catalogue. Returns 0, or refuses the frame with NOT_FOUND. */
+MUST_USE int session_find_group(struct session *self, const struct frame_view *view,
+                                const struct catalog_stream *stream, struct span name,
+                                const struct catalog_group **ret_group);
 /* Returns NULL if the name is valid, else the text for the Error, such as "stream: empty word". The
  * text is written to `out`. */
 const char *session_name_problem(const char *what, struct span name, char *out, size_t capacity);

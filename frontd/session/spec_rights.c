@@ -3,19 +3,15 @@
 #include "frontd/session/spec_rights.h"
 
 #include "common/base/err.h"
-#include "common/base/key_filter.h"
 #include "common/base/label.h"
 #include "common/base/topic.h"
 #include "common/gateways/kafka_share.h"
 #include "common/wire/client.view.h"
 
-#include "frontd/base/upstream.h"
 #include "frontd/catalog/subjects.h"
-#include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
 #include "frontd/session/queue_rights.h"
-#include "frontd/catalog/peers.h"
 
 static bool may(const struct session *session, enum access_verb verb, struct span stream,
                 struct span group)
@@ -100,8 +96,8 @@ static bool is_queues_own(const struct session *session, struct span stream, str
            may(session, ACCESS_CONSUME, stream, group);
 }
 
-bool spec_rights_allow_dlq(struct session *session, const struct frame_view *view,
-                           const char *stream, const char *group, const Railgun__GroupSpec *spec)
+int spec_rights_check_dlq(struct session *session, const struct frame_view *view,
+                          const char *stream, const char *group, const Railgun__GroupSpec *spec)
 {
     const struct span none = {0};
     struct span target =
@@ -109,43 +105,43 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
     struct rules_wish wish = {ACCESS_ENSURE, RULES_STREAM, target, none};
     if (target.size == 0 ||
         is_queues_own(session, span_of_field(stream), span_of_field(group), spec->dlq)) {
-        return true;
+        return 0;
     }
     /* for an Ensure, queue_rights has decided */
     if (queue_rights_feeds_relay(session, target, span_of_field(spec->dlq->note))) {
-        return view->field == RAILGUN__FRAME__BODY_ENSURE ||
-               auth_deny(session, view, &wish, RELAY_IS_CLOSED);
+        bool is_ensure = view->field == RAILGUN__FRAME__BODY_ENSURE;
+        return is_ensure ? 0 : auth_refuse(session, view, &wish, RELAY_IS_CLOSED);
     }
     if (session_is_marked(session, view->corr, SESSION_CORR_OWN) &&
         kafka_is_share_group(span_of_field(spec->gateway))) {
-        return true; /* the gateway has checked the user who gave the group this setting */
+        return 0; /* the gateway has checked the user who gave the group this setting */
     }
-    if (!auth_allows_wish(session, view, &wish)) {
-        return false;
+    if (auth_require(session, view, &wish) != 0) {
+        return FRAME_ANSWERED;
     }
     if (session->who.rules == NULL ||
         is_dlq_of(group_named(session, span_of_field(stream), span_of_field(group)), target)) {
-        return true;
+        return 0;
     }
     wish.verb = ACCESS_PUB;
     if (!named_rules_allow(named_rules_of(session), ACCESS_PUB, &wish, NULL)) {
-        return auth_deny(session, view, &wish, "a rule denies pub for the dead-letter stream");
+        return auth_refuse(session, view, &wish, "a rule denies pub for the dead-letter stream");
     }
     if (has_size_limit(session, target) && !may(session, ACCESS_PUB, target, none) &&
         !may(session, ACCESS_MANAGE, target, none)) {
-        return auth_deny(session, view, &wish,
-                         "dead letters would push records out of their stream: this needs pub or "
-                         "manage there");
+        return auth_refuse(session, view, &wish,
+                           "dead letters would push records out of their stream: this needs pub or "
+                           "manage there");
     }
     wish = (struct rules_wish){ACCESS_CONSUME, RULES_STREAM, span_of_field(stream),
                                span_of_field(group)};
     uint32_t reading = ACCESS_SUB | ACCESS_CONSUME;
     if ((named_rules_verbs(named_rules_of(session), session->who.verbs, target) & reading) != 0 &&
         !auth_may(session, &wish) && !may(session, ACCESS_SUB, wish.name, none)) {
-        return auth_deny(session, view, &wish,
-                         "the user may read the dead-letter stream, but not the group's stream");
+        return auth_refuse(session, view, &wish,
+                           "the user may read the dead-letter stream, but not the group's stream");
     }
-    return true;
+    return 0;
 }
 
 /* --- push consumers --- */
@@ -165,8 +161,8 @@ static bool may_deliver_to(const struct session *session, struct span topic)
 }
 
 /* `lines` are settings or labels. `group` is NULL if it is new. */
-static bool allow_deliver_subject(struct session *session, const struct frame_view *view,
-                                  const struct catalog_group *group, const char *lines)
+static int check_deliver_subject(struct session *session, const struct frame_view *view,
+                                 const struct catalog_group *group, const char *lines)
 {
     LOCAL_OBJECT(wanted);
     LOCAL_OBJECT(stored);
@@ -175,34 +171,34 @@ static bool allow_deliver_subject(struct session *session, const struct frame_vi
     jet_settings_read(&stored, GATEWAY_GROUP, group != NULL ? group->spec : span_of(""));
     struct span subject = jet_text(&wanted, "deliver_subject");
     if (subject.size == 0 || span_equal(subject, jet_text(&stored, "deliver_subject"))) {
-        return true;
+        return 0;
     }
     struct span key;
     const struct named_rules rules = named_rules_of(session);
     struct rules_wish wish = {ACCESS_SUB, RULES_TOPIC, topic_split_inbox(subject, &key), {0}};
     if (!may_deliver_to(session, wish.name)) {
-        return auth_deny(session, view, &wish,
-                         "deliver_subject: this needs sub or pub for that topic");
+        return auth_refuse(session, view, &wish,
+                           "deliver_subject: this needs sub or pub for that topic");
     }
     wish.verb = ACCESS_PUB;
     if (named_rules_deny_stored(rules, ACCESS_PUB, subject) ||
         (!topic_is_inbox(wish.name) && !named_rules_allow(rules, ACCESS_PUB, &wish, NULL))) {
-        return auth_deny(session, view, &wish, "deliver_subject: a rule denies pub there");
+        return auth_refuse(session, view, &wish, "deliver_subject: a rule denies pub there");
     }
-    return true;
+    return 0;
 }
 
-bool spec_rights_allow_delivery(struct session *session, const struct frame_view *view,
-                                const char *stream, const char *group,
-                                const Railgun__GroupSpec *spec)
+int spec_rights_check_delivery(struct session *session, const struct frame_view *view,
+                               const char *stream, const char *group,
+                               const Railgun__GroupSpec *spec)
 {
     if (spec == NULL || session->who.rules == NULL) {
-        return true;
+        return 0;
     }
     const struct catalog_group *found =
         group_named(session, span_of_field(stream), span_of_field(group));
-    return allow_deliver_subject(session, view, found, spec->gateway) &&
-           allow_deliver_subject(session, view, found, spec->labels);
+    int result = check_deliver_subject(session, view, found, spec->gateway);
+    return result != 0 ? result : check_deliver_subject(session, view, found, spec->labels);
 }
 
 /* --- changes that need `manage` --- */
@@ -278,17 +274,17 @@ static const char *group_problem(const struct session *session, const struct cat
                : NULL;
 }
 
-bool spec_rights_allow_change(struct session *session, const struct frame_view *view,
-                              const Railgun__Ensure *ensure)
+int spec_rights_check_change(struct session *session, const struct frame_view *view,
+                             const Railgun__Ensure *ensure)
 {
     struct rules_wish wish = {ACCESS_MANAGE, RULES_STREAM, span_of(ensure->name), {0}};
     uint64_t version = ensure->has_version ? ensure->version : 1;
     const char *problem = NULL;
     if (ensure->mode == RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY) {
-        return true;
+        return 0;
     }
     if (!catalog_is_known(session->frontd->catalog)) {
-        return session_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable") != 0;
+        return frame_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable");
     }
     if (ensure->kind == RAILGUN__KIND__KIND_STREAM) {
         problem = ensure->one_replica
@@ -299,100 +295,28 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
         problem = group_problem(session, group_named(session, wish.name, wish.group),
                                 ensure->group_spec, version);
     }
-    return problem == NULL || auth_deny(session, view, &wish, problem);
+    return problem != NULL ? auth_refuse(session, view, &wish, problem) : 0;
 }
 
-/* A node that is alone raises its level by itself, if its raftd knows the new one. */
-bool spec_rights_allow_level(struct session *session, const struct frame_view *view, uint32_t level,
-                             const char *feature)
-{
-    const struct frontd *frontd = session->frontd;
-    const struct bus_link *raftd = upstream_link(to_raftd_upstream(frontd->raftd));
-    if (frontd->peers->node_count > 1) {
-        return session_need_level_of(session, view, level, feature) == 0;
-    }
-    if (raftd != NULL && bus_link_level(raftd) < level) {
-        (void) session_refuse(
-            session, view, ERR_UNSUPPORTED, /* returns 0 */
-            "this needs a higher level, but raftd has an older version: restart it");
-        return false;
-    }
-    return true;
-}
-
-bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
-                            const Railgun__GroupSpec *spec)
-{
-    if (spec != NULL && view->field == RAILGUN__FRAME__BODY_CONSUME &&
-        (spec->queue || (spec->dlq != NULL && (span_of_field(spec->dlq->note).size != 0 ||
-                                               spec->dlq->ready_below != 0)))) {
-        return session_refuse(session, view, ERR_BAD_REQUEST,
-                              "spec: only Ensure makes the group of a queue") != 0;
-    }
-    if (spec != NULL &&
-        (spec->priorities || spec->n_weights != 0 || spec->rate != 0 || spec->rate_per_ms != 0)) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS,
-                                       "a group with priorities or a rate");
-    }
-    if (spec != NULL && key_filter_is_long(span_of_field(spec->filter))) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "such a long filter");
-    }
-    if (spec != NULL && !spec->copied && is_share(spec)) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "a share group");
-    }
-    if (spec != NULL && (spec->on_crash != 0 || spec->isolate_ms != 0)) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "on_crash or isolate");
-    }
-    if (spec != NULL && spec->push != NULL && span_of_field(spec->push->headers).size != 0) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FOUR, "a push with headers");
-    }
-    if (spec != NULL && (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ||
-                         span_of_field(spec->filter).size != 0)) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS,
-                                       "a keyed or filtered group");
-    }
-    return spec == NULL || (span_of_field(spec->labels).size == 0 && spec->gateway == NULL) ||
-           spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS, "a group with labels");
-}
-
-bool spec_rights_allow_subjects(struct session *session, const struct frame_view *view,
-                                const Railgun__StreamSpec *spec)
+int spec_rights_check_subjects(struct session *session, const struct frame_view *view,
+                               const Railgun__StreamSpec *spec)
 {
     const char *rest = spec != NULL && spec->subjects != NULL ? spec->subjects : "";
-    bool is_plain = spec == NULL || (rest[0] == '\0' && span_of_field(spec->labels).size == 0 &&
-                                     span_of_field(spec->gateway).size == 0 &&
-                                     spec->partitions <= 1 && !spec->belongs_to_queue);
     while (rest[0] != '\0' && session->who.rules != NULL) {
         struct rules_wish wish = {
             ACCESS_SUB, RULES_TOPIC, span_make(rest, strcspn(rest, " ")), {0}};
         if (topic_check_matcher(wish.name) != NULL) {
             break; /* raftd refuses it */
         }
-        if (!auth_allows_wish(session, view, &wish)) {
-            return false;
+        if (auth_require(session, view, &wish) != 0) {
+            return FRAME_ANSWERED;
         }
         const char *denial = named_rules_given_up_denial(named_rules_of(session), wish.name);
         if (denial != NULL && subjects_find_all(catalog_subjects(session->frontd->catalog),
                                                 session->namespace_, wish.name) == NULL) {
-            return auth_deny(session, view, &wish, denial);
+            return auth_refuse(session, view, &wish, denial);
         }
         rest += wish.name.size + (rest[wish.name.size] == ' ');
     }
-    /* An older raftd would ignore these settings, and make an ordinary stream. */
-    if (spec != NULL && (spec->timers || span_of_field(spec->timers_of).size != 0)) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS, "a stream with timers");
-    }
-    if (spec != NULL && spec->recompress) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE,
-                                       "a stream with recompress");
-    }
-    if (spec != NULL &&
-        (spec->table || spec->refuse_when_full || spec->remove_acked || spec->per_key != 0 ||
-         spec->tombstone_ms != 0 || spec->compact_after_ms != 0)) {
-        return spec_rights_allow_level(
-            session, view, CLUSTER_LEVEL_FOUR,
-            "a stream with table, per_key, refuse_when_full or remove_acked");
-    }
-    return is_plain || spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS,
-                                               "a stream with labels or subjects");
+    return 0;
 }

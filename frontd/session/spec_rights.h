@@ -10,31 +10,24 @@
 
 #include "frontd/session/session.h"
 
-/* May the client let this group write its dead letters into the stream that `spec` names? If not,
- * the frame is refused with DENIED. All texts and `spec` may be NULL. */
-bool spec_rights_allow_dlq(struct session *session, const struct frame_view *view,
-                           const char *stream, const char *group, const Railgun__GroupSpec *spec);
+/* The checks return 0 or FRAME_ANSWERED. Their texts and specifications may be NULL. */
 
-/* The same for a push consumer's new deliver_subject, whose subscribers get the records. */
-bool spec_rights_allow_delivery(struct session *session, const struct frame_view *view,
-                                const char *stream, const char *group,
-                                const Railgun__GroupSpec *spec);
-
-/* Earlier releases ignore a filter, and take a keyed group for an exclusive one. If one may still
- * run, the frame with such a `spec` (may be NULL) is refused with UNSUPPORTED. */
-bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
-                            const Railgun__GroupSpec *spec);
-
-/* For a client without the verb `manage`: may it send this Ensure, whose names are valid? If not,
- * the frame is refused. Limits that remove records are not checked here: raftd refuses them without
- * allow_data_loss. */
-bool spec_rights_allow_change(struct session *session, const struct frame_view *view,
-                              const Railgun__Ensure *ensure);
-
-/* The same for a stream's newer settings. A stream gets what is published to its subjects, so
- * the user's rules must allow subscribing to them. */
-bool spec_rights_allow_subjects(struct session *session, const struct frame_view *view,
-                                const Railgun__StreamSpec *spec);
+/* Check that the group may write its dead letters into the stream that `spec` names. */
+MUST_USE int spec_rights_check_dlq(struct session *session, const struct frame_view *view,
+                                   const char *stream, const char *group,
+                                   const Railgun__GroupSpec *spec);
+/* Check a push consumer's new deliver_subject, whose subscribers get the records. */
+MUST_USE int spec_rights_check_delivery(struct session *session, const struct frame_view *view,
+                                        const char *stream, const char *group,
+                                        const Railgun__GroupSpec *spec);
+/* Check the Ensure of a client that lacks the verb `manage`. The names must be valid. Limits that
+ * remove records are not checked here: raftd refuses them without allow_data_loss. */
+MUST_USE int spec_rights_check_change(struct session *session, const struct frame_view *view,
+                                      const Railgun__Ensure *ensure);
+/* Check a stream's subjects. The stream gets what is published to them, so the user's rules must
+ * allow subscribing to them. */
+MUST_USE int spec_rights_check_subjects(struct session *session, const struct frame_view *view,
+                                        const Railgun__StreamSpec *spec);
 
 /* JetStream keeps the jobs that a queue gives up in a stream whose name has DEAD_SUFFIX, and which
  * has belongs_to_queue. */
@@ -42,11 +35,9 @@ bool spec_names_dead_of(struct span name, struct span queue);
 bool spec_is_dead_of_queue(const struct catalog_stream *stream); /* accepts NULL */
 /* Has JetStream given the group with this specification the queue's dead letters? */
 bool spec_uses_dead(struct span queue, struct span spec);
-/* Does it look like the dead letters that version 0.2.0 made, without a mark? It may be NULL. */
+/* Does the stream `dead` (may be NULL) look like the queue's dead letters? Those that were created
+ * at level 3 lack belongs_to_queue. */
 bool spec_is_unmarked_dead(const struct session *session, const struct catalog_stream *dead,
                            struct span queue);
-/* Has the cluster this level, or can raftd raise it by itself? */
-bool spec_rights_allow_level(struct session *session, const struct frame_view *view, uint32_t level,
-                             const char *feature);
 
 #endif

@@ -77,10 +77,12 @@ void deferred_release(struct channel *channel)
     struct session *session = channel->session;
     wheel_cancel(loop_wheel(session->frontd->loop), &channel->deferred.timer);
     LIST_POP_EACH (struct waiting, frame, &channel->deferred.frames, node) {
-        if (!session->is_dead && frame->view.field == RAILGUN__FRAME__BODY_CANCEL) {
-            session_reply(session, &frame->view, RAILGUN__FRAME__BODY_CANCEL_OK, (struct span){0});
-        } else if (!session->is_dead) {
-            session_refuse(session, &frame->view, ERR_TIMEOUT, "the stream's leader was lost");
+        const struct frame_view *view = &frame->view;
+        if (!session->is_dead && view->field != RAILGUN__FRAME__BODY_CANCEL) {
+            session_send_refusal(session, view, ERR_TIMEOUT, "the stream's leader was lost");
+        } else if (!session->is_dead && view->corr != 0) {
+            session_send(session, view->channel, view->corr, RAILGUN__FRAME__BODY_CANCEL_OK,
+                         (struct span){0});
         }
         waiting_free(session, frame);
     }

@@ -7,10 +7,7 @@
 
 #include "frontd/stream/to_logd.h"
 
-enum {
-    KEEP_MS = 60000, /* then a Read must confirm the end, if somebody still waits */
-    LEVEL_WITH_ENDS = 4,
-};
+enum { KEEP_MS = 60000 }; /* then a Read must confirm the end, if somebody still waits */
 
 struct end {
     const struct frontd *frontd;
@@ -64,9 +61,7 @@ void ends_watch(struct frontd *frontd, const struct catalog_stream *stream,
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_WATCH_END,
                                .subject = stream->log_group,
                                .meta = buf_span(&meta)};
-    bool is_sent =
-        link != NULL && bus_link_level(link) >= LEVEL_WITH_ENDS && bus_event(link, &out) == 0;
-    if (is_sent) {
+    if (link != NULL && bus_event(link, &out) == 0) {
         self = MEM_NEW(struct end);
         *self = (struct end){frontd, stream->log_group, .offsets = offsets};
         list_init(&self->waiters);

@@ -445,9 +445,9 @@ int stored_admit(struct session *session, const struct frame_view *view,
     if (result == 0 || result == ERR_AGAIN) {
         return result;
     }
-    return session_refuse_step(
-        session, view, may_be_done ? ERR_TIMEOUT : result,
-        result == ERR_QUOTA ? "the namespace stores as many bytes as its quota allows"
+    return frame_refuse(session, view, may_be_done ? ERR_TIMEOUT : result,
+                        result == ERR_QUOTA
+                            ? "the namespace stores as many bytes as its quota allows"
                             : "no node leads the stream, so its size is not known for the quota");
 }
 

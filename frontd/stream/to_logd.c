@@ -288,8 +288,8 @@ int to_logd_refuse(struct session *session, const struct frame_view *view,
     if (session->refused_stream == NULL) {
         session->refused_stream = mem_text(stream->name.data, stream->name.size);
     }
-    return session_refuse_step(session, view, error,
-                               "the stream does not answer, and too many requests wait for it");
+    return frame_refuse(session, view, error,
+                        "the stream does not answer, and too many requests wait for it");
 }
 
 /* --- publishes --- */
@@ -444,8 +444,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     if (publish->has_after) {
         pb_append_varint(meta, LOG_PUBLISH__AFTER, publish->after);
     }
-    if (request->session != NULL && (request->session->outlet->checks_limits || publish->large) &&
-        catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR) {
+    if (request->session != NULL && (request->session->outlet->checks_limits || publish->large)) {
         pb_append_varint(meta, LOG_PUBLISH__LARGE, 1);
     }
     VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),

@@ -52,13 +52,13 @@ bool to_logd_is_cut_off(const struct to_logd *self);
 /* Can clients send more requests that are not about one stream? If not, take no more until
  * frontd_retry. */
 bool to_logd_has_room(struct to_logd *self);
-/* Is there room for a request about this stream? Returns 0; ERR_AGAIN until frontd_retry; or 1 if
- * the frame was refused with `error`. */
-int to_logd_admit(struct session *session, const struct frame_view *view,
-                  const struct catalog_stream *stream, enum share_kind kind, int error);
-/* Refuse the frame because too much waits for this stream. Returns 1. */
-int to_logd_refuse(struct session *session, const struct frame_view *view,
-                   const struct catalog_stream *stream, int error);
+/* Check that there is room for a request about this stream. Returns a frame result: ERR_AGAIN until
+ * frontd_retry. If too much waits for a stream that does not answer, refuses with `error`. */
+MUST_USE int to_logd_admit(struct session *session, const struct frame_view *view,
+                           const struct catalog_stream *stream, enum share_kind kind, int error);
+/* Refuse the frame because too much waits for this stream. Returns FRAME_ANSWERED. */
+MUST_USE int to_logd_refuse(struct session *session, const struct frame_view *view,
+                            const struct catalog_stream *stream, int error);
 
 /* Takes the request. It may wait for its client's turn (pacer.h). Of that client's later
  * requests about the stream, only those of its consumers, such as Ack, can overtake it. */

@@ -122,7 +122,7 @@ int watchers_open(struct watchers *self, struct session *session, const struct f
 {
     struct request *request = NULL;
     if (watchers_count(self, session) >= WATCHERS_SESSION_MAX) {
-        return session_refuse(session, view, ERR_QUOTA, "at most 16 watchers a connection");
+        return frame_refuse(session, view, ERR_QUOTA, "at most 16 watchers a connection");
     }
     if (!to_logd_has_room(self->frontd->logd) || !reach_all(to_logd_reach(self->frontd->logd))) {
         return ERR_AGAIN;

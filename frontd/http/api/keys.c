@@ -81,8 +81,8 @@ void api_ask_key(struct web_call *call)
     web_ask(call, 0, BODY(READ), buf_span(&read));
 }
 
-bool api_key_of_answer(struct web_call *call, const struct gateway_answer *answer,
-                       struct api_tag *ret_tag, struct batch_record *ret_record)
+void api_key_of_answer(const struct gateway_answer *answer, struct api_tag *ret_tag,
+                       struct batch_record *ret_record)
 {
     struct read_ok_view page = read_ok_view(answer->body);
     struct span batch = answer->batch;
@@ -90,10 +90,6 @@ bool api_key_of_answer(struct web_call *call, const struct gateway_answer *answe
     *ret_tag =
         (struct api_tag){.offset = has_value ? position_make(page.partition, page.base_offset) : 0};
     (void) uuid_from_bytes(page.stream_id, &ret_tag->stream_id); /* logd sends 16 bytes */
-    if (!page.filtered) {
-        web_fail(call, ERR_UNSUPPORTED, "the stream's leader cannot read by key: upgrade it");
-    }
-    return page.filtered;
 }
 
 static void get_answer(struct web_call *call, const struct gateway_answer *answer)
@@ -102,9 +98,10 @@ static void get_answer(struct web_call *call, const struct gateway_answer *answe
     struct batch_record record;
     struct span mark = {0};
     LOCAL_BUF(text);
-    if (answer->type != BODY(READ_OK) || !api_key_of_answer(call, answer, &tag, &record)) {
+    if (answer->type != BODY(READ_OK)) {
         return;
     }
+    api_key_of_answer(answer, &tag, &record);
     if (tag.offset == 0) {
         web_fail(call, ERR_NOT_FOUND, "the stream has no record with this key");
         return;

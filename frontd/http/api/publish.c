@@ -630,8 +630,11 @@ static void key_answer(struct web_call *call, const struct gateway_answer *answe
         api_add_etag(
             call, &(struct api_tag){self->stream_id, position_make(ok.partition, ok.base_offset)});
         one_answer(call, answer);
-    } else if (answer->type == BODY(READ_OK) && api_key_of_answer(call, answer, &tag, &record) &&
-               api_conditions_hold(call, &tag, false)) {
+    } else if (answer->type == BODY(READ_OK)) {
+        api_key_of_answer(answer, &tag, &record);
+        if (!api_conditions_hold(call, &tag, false)) {
+            return;
+        }
         self->stream_id = tag.stream_id;
         self->key_offset = tag.offset;
         buf_append(&self->message, buf_span(&self->record));

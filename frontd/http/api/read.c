@@ -449,9 +449,6 @@ static void reader_answer(struct web_call *call, const struct gateway_answer *an
         api_topic_take(call, &self->topic, answer);
     } else if (answer->type == BODY(READ_OK) && self->is_of_topic) {
         web_fail(call, ERR_BAD_REQUEST, "a cursor belongs to a whole topic: use the topic's name");
-    } else if (answer->type == BODY(READ_OK) && is_by_key(call->ud) &&
-               !read_ok_view(answer->body).filtered) {
-        web_fail(call, ERR_UNSUPPORTED, "the stream's leader cannot read by key: upgrade it");
     } else if (answer->type == BODY(READ_OK)) {
         struct read_ok_view page = page_of(answer->body, answer->batch);
         reader_take(call->ud, &page, (struct span){0});

@@ -34,11 +34,10 @@ struct api_tag {
 bool api_id_parse(struct span text, struct api_tag *ret_tag);
 bool api_tag_parse(struct span text, struct api_tag *ret_tag);
 void api_add_etag(struct web_call *call, const struct api_tag *tag);
-/* Send the Read for the key in the path. api_key_of_answer takes its ReadOk, and returns false
- * after web_fail. */
+/* Send the Read for the key in the path. api_key_of_answer takes its ReadOk. */
 void api_ask_key(struct web_call *call);
-bool api_key_of_answer(struct web_call *call, const struct gateway_answer *answer,
-                       struct api_tag *ret_tag, struct batch_record *ret_record);
+void api_key_of_answer(const struct gateway_answer *answer, struct api_tag *ret_tag,
+                       struct batch_record *ret_record);
 /* Do If-Match and If-None-Match hold for a key with this tag? If not, responds with 412 or 304. */
 bool api_conditions_hold(struct web_call *call, const struct api_tag *tag, bool is_get);
 

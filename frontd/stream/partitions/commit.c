@@ -136,10 +136,10 @@ int commit_send(struct fanout *fanout, const struct frame_view *view, uint32_t c
     int result = txn_read(view->body, &txn, &problem);
     if (result != 0) {
         return result == ERR_PROTOCOL ? result
-                                      : session_refuse(fanout->session, view, result, problem);
+                                      : frame_refuse(fanout->session, view, result, problem);
     }
     if (txn.output_count > TXN_OUTPUTS_MAX) {
-        return session_refuse(fanout->session, view, ERR_TOO_LARGE, TOO_MANY_OUTPUTS);
+        return frame_refuse(fanout->session, view, ERR_TOO_LARGE, TOO_MANY_OUTPUTS);
     }
     struct committing *self = job_new(fanout, view, &kind);
     bool is_whole = txn_view(view->body).whole_topic;
@@ -188,7 +188,7 @@ int commit_frame(struct session *session, const struct frame_view *view, struct 
 {
     struct txn_view txn = txn_view(view->body);
     if (txn.outputs.count > TXN_OUTPUTS_MAX) {
-        return session_refuse(session, view, ERR_TOO_LARGE, TOO_MANY_OUTPUTS);
+        return frame_refuse(session, view, ERR_TOO_LARGE, TOO_MANY_OUTPUTS);
     }
     bool is_about_partitions =
         txn.stream.size != 0 && names_partitions(session, txn.stream, txn.whole_topic);
@@ -205,7 +205,7 @@ int commit_frame(struct session *session, const struct frame_view *view, struct 
         txn.outputs = (struct view_list){0};
         (void) txn_view_write(&inputs, &txn); /* returns `inputs` */
     } else if (!inputs_of_topic(&inputs, &source, &txn)) {
-        return session_refuse(session, view, ERR_BAD_REQUEST, COMMIT_SPANS_PARTITIONS);
+        return frame_refuse(session, view, ERR_BAD_REQUEST, COMMIT_SPANS_PARTITIONS);
     }
     return commit_send(fanout_of(session, handle), view, view->channel, buf_span(&inputs));
 }

@@ -242,8 +242,8 @@ static int consumer_cancel(struct consumer *self, const struct frame_view *view)
         return ERR_PROTOCOL;
     }
     if (self->is_leaving && (cancel.drain || cancel.lease)) {
-        return session_refuse(self->fanout->session, view, ERR_CHANNEL,
-                              "nothing is open on this channel");
+        return frame_refuse(self->fanout->session, view, ERR_CHANNEL,
+                            "nothing is open on this channel");
     }
     struct leaving *leaving = leaving_new(self, view, BODY(CANCEL_OK));
     (void) cancel_view_write(&leaving->cancel, &cancel); /* returns the bytes */
@@ -528,7 +528,7 @@ int whole_consume(const struct whole *whole)
     }
     int result = whole_check_pin(whole, consume.stream_id);
     if (result != 0) {
-        return result < 0 ? result : 0;
+        return result;
     }
     struct consumer *self = consumer_new(fanout_of(whole->session, whole->handle), view->channel,
                                          view->body, &whole->topic);
@@ -769,6 +769,6 @@ int consumer_frame(struct member *member, const struct frame_view *view)
     case BODY(PULL):
         return flow_pull(self, view);
     default:
-        return session_refuse(self->fanout->session, view, ERR_CHANNEL, "the channel is in use");
+        return frame_refuse(self->fanout->session, view, ERR_CHANNEL, "the channel is in use");
     }
 }

@@ -122,7 +122,7 @@ int fanout_pass_copy(struct session *session, session_handler_fn *handle, struct
 {
     struct payload *copy = payload_copy(view.body);
     if (copy == NULL) {
-        return session_refuse(session, &view, ERR_OVERLOADED, "out of memory");
+        return frame_refuse(session, &view, ERR_OVERLOADED, "out of memory");
     }
     view.body = payload_span(copy);
     int result = handle(session, &view, copy);

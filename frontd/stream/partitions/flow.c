@@ -475,8 +475,8 @@ int flow_pull(struct consumer *self, const struct frame_view *view)
         return ERR_PROTOCOL;
     }
     if (view->corr == 0 || self->pull != NULL) {
-        return session_refuse(self->fanout->session, view, ERR_BAD_REQUEST,
-                              "a Pull needs a free corr, and the last one must be answered");
+        return frame_refuse(self->fanout->session, view, ERR_BAD_REQUEST,
+                            "a Pull needs a free corr, and the last one must be answered");
     }
     flow_grant(self, view->body);
     self->pull = consumer_job_new(self, view, &kind);

@@ -90,8 +90,8 @@ const char *topic_explain(const struct session *session, const struct topic *top
 int whole_refuse(const struct whole *self, const char *what)
 {
     LOCAL_BUF(detail);
-    return session_refuse(self->session, self->view, ERR_BAD_REQUEST,
-                          topic_explain(self->session, &self->topic, what, &detail));
+    return frame_refuse(self->session, self->view, ERR_BAD_REQUEST,
+                        topic_explain(self->session, &self->topic, what, &detail));
 }
 
 int whole_pass(const struct whole *self)
@@ -216,7 +216,7 @@ static int route(struct session *session, const struct frame_view *view, struct 
     }
     int result = admit(session, view);
     if (result != 0) {
-        return result < 0 ? result : 0;
+        return result;
     }
     return is_refused ? whole_refuse(&whole, rule->needs_partition) : rule->handle(&whole);
 }

@@ -20,7 +20,7 @@ static inline uint64_t position_make(uint32_t partition, uint64_t offset)
 /* Append the Read.cursor for a reader that was at this offset when its stream became a topic. */
 void partitions_cursor_at(struct buf *out, uint64_t offset);
 
-/* May the client send this frame? Returns 0 if so, 1 if it was refused, or ERR_PROTOCOL. */
+/* Check that the client may send this frame. Returns a frame result. */
 typedef int partitions_admit_fn(struct session *session, const struct frame_view *view);
 /* Handle any frame of a client. `handle` gets the frames about single streams, now or later, and
  * all frames that are about no stream. Returns like `handle`. */

@@ -284,15 +284,15 @@ int whole_publish(const struct whole *self)
         return whole_refuse(self, "an atomic batch whose keys belong to several partitions");
     }
     if (placing.records > settings->batch_records_max) {
-        return session_refuse(self->session, self->view, ERR_TOO_LARGE, "batch");
+        return frame_refuse(self->session, self->view, ERR_TOO_LARGE, "batch");
     }
     if (publish.again && has_grown_lately(self)) {
-        return session_refuse(self->session, self->view, ERR_TIMEOUT,
-                              "it was sent before, and the topic has got more partitions");
+        return frame_refuse(self->session, self->view, ERR_TIMEOUT,
+                            "it was sent before, and the topic has got more partitions");
     }
     int result = whole_check_pin(self, publish.stream_id);
     if (result != 0) {
-        return result < 0 ? result : 0;
+        return result;
     }
     if (moved_takes(self, &placing)) {
         return 0;

@@ -387,7 +387,7 @@ int whole_read(const struct whole *whole)
     }
     int result = whole_check_pin(whole, read.stream_id);
     if (result != 0) {
-        return result < 0 ? result : 0;
+        return result;
     }
     struct reading *self = job_new(fanout_of(whole->session, whole->handle), whole->view, &kind);
     self->read = read_view(read_view_write(&self->bytes, &read));

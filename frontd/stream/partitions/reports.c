@@ -192,13 +192,12 @@ int reports_commit(struct consumer *self, const struct frame_view *view)
                      position_offset(range.last));
     }
     if (!is_one) {
-        return session_refuse(self->fanout->session, view, ERR_BAD_REQUEST,
-                              COMMIT_SPANS_PARTITIONS);
+        return frame_refuse(self->fanout->session, view, ERR_BAD_REQUEST, COMMIT_SPANS_PARTITIONS);
     }
     const struct member *member = self->members[partition];
     if (!has_joined(member)) {
-        return session_refuse(self->fanout->session, view, ERR_STALE_DELIVERY,
-                              "the partition's leader was lost: its messages come again");
+        return frame_refuse(self->fanout->session, view, ERR_STALE_DELIVERY,
+                            "the partition's leader was lost: its messages come again");
     }
     return commit_send(self->fanout, view, member->channel,
                        VIEW_WRITE(&inputs, txn, .epoch = member->epoch));

@@ -34,7 +34,7 @@ static int reply_here(struct session *self, const struct frame_view *view, struc
     struct slice message = {owner, bytes}; /* borrowed: the output takes its own reference */
     bool is_more_wanted = false;
     if (session_corr_is_open(self, view->corr)) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, "corr is in use by an open request");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "corr is in use by an open request");
     }
     int result =
         responses_take_reply(self->frontd->responses, request, secret, &message, &is_more_wanted);
@@ -106,7 +106,7 @@ static int reply_elsewhere(struct session *self, const struct frame_view *view,
     }
     int result = session_request(self, view, reply_done, &request);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     reply_ask(request, &key, &address->secret, &message);
     return 0;
@@ -164,11 +164,11 @@ int responses_reply_named(struct session *self, const struct frame_view *view,
         return reply_here(self, view, owner, asked->number, NULL, bytes);
     }
     if (hash64_count(responses->resolving) >= frontd->settings->open_requests_max) {
-        return session_refuse(self, view, ERR_QUOTA, "limits.open_requests");
+        return frame_refuse(self, view, ERR_QUOTA, "limits.open_requests");
     }
     int result = session_request(self, view, reply_done, &request);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     request->body = slice_make(owner, bytes);
     key_keep(request, &key);

@@ -15,9 +15,6 @@
 #include "common/bus/presence.h"
 #include "common/wire/es.h"
 
-#include "frontd/catalog/catalog.h"
-#include "frontd/catalog/peers.h"
-
 enum {
     SWEEP_MS = 250,
     SWEEP_TICKS = 60, /* the hand visits each entry once in this many ticks: every 15 s */
@@ -387,22 +384,10 @@ static bool routes_is_still_good(const struct routes *self, struct route_entry *
     return true;
 }
 
-const char *routes_topic_problem(const struct frontd *frontd, struct span topic)
-{
-    const char *problem = topic_check(topic);
-    if (problem == NULL && catalog_is_known(frontd->catalog) &&
-        catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS &&
-        frontd->peers->node_count > 1 &&
-        !topic_is_plain(topic)) { /* older daemons and their clients would refuse it */
-        return "only letters, digits, '_' and '-' before level 3";
-    }
-    return problem;
-}
-
 static enum routes_result routes_miss(struct routes *self, struct exchange *exchange,
                                       struct span topic, uint64_t hash)
 {
-    if (routes_topic_problem(self->frontd, topic) != NULL) {
+    if (topic_check(topic) != NULL) {
         return ROUTES_BAD_TOPIC;
     }
     if (self->is_trusted && !routes_is_full(self)) {

@@ -26,8 +26,7 @@
 #include "frontd/topics/routes/exchange.h"
 #include "frontd/base/frontd.h"
 
-/* Set in the ids of members with `prefer_near`. It counts only on their own node: version 0.3.0
- * sets it at random. */
+/* Set in the ids of members with `prefer_near`. It counts only on their own node. */
 #define NEAR_ID_BIT (UINT64_C(1) << 47)
 
 struct route_members { /* subscriptions on one frontd */
@@ -82,9 +81,6 @@ struct routes *routes_new(struct owner *owner, struct frontd *frontd,
  * frames that wait for it are retried before this. */
 enum routes_result routes_find(struct routes *self, struct exchange *exchange, struct span topic,
                                const struct route **ret_route);
-
-/* Like topic_check, and also for the level of the cluster. */
-const char *routes_topic_problem(const struct frontd *frontd, struct span topic);
 
 /* Start looking up the routes of messages (as read by es_next) that will be needed soon. Stops
  * after a large number of them. */

@@ -1,7 +1,7 @@
 /* tags: many NATS clients may share an inbox, and so a route, while each wants only the keys that
  * begin with its own words. The id of such a subscription has a tag: a hash of these words. So each
- * frontd can choose the receivers of a message from the route alone. It may choose too many, as
- * version 0.2.0 does, because the NATS connection compares the whole subject. */
+ * frontd can choose the receivers of a message from the route alone. It may choose too many,
+ * because the NATS connection compares the whole subject. */
 #ifndef FRONTD_TOPICS_ROUTES_TAGS_H
 #define FRONTD_TOPICS_ROUTES_TAGS_H
 

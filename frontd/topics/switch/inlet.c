@@ -313,7 +313,7 @@ static bool inlet_run(struct inlet *self, struct inlets *inlets)
             return false;
         }
         inlet_pop(self, inlets);
-        if (result != 0) {
+        if (result < 0) {
             conn_fail(self->session->conn, result, "malformed frame");
             return false;
         }

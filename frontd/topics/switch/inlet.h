@@ -12,8 +12,7 @@
 #include "frontd/session/session.h"
 
 struct inlet_kind {
-    /* Process the frame. Returns 0 when the frame is done, even if it was refused; or ERR_AGAIN if
-     * it must wait for routes or room. Other errors close the connection. */
+    /* Process the frame. Returns a frame result: ERR_AGAIN if it must wait for routes or room. */
     int (*step)(struct session *session, const struct frame_view *view, struct payload *owner);
     /* The frame must wait for earlier ones: look up the routes it will need, so that it need not
      * wait for them later. May be NULL. */
@@ -22,9 +21,9 @@ struct inlet_kind {
     void (*late)(struct session *session, const struct frame_view *view);
 };
 
-/* Takes a frame. Return values: see session_handler_fn. */
-int inlet_take(struct session *session, const struct frame_view *view, struct payload *owner,
-               const struct inlet_kind *kind);
+/* Process the frame now, or keep it until it can be processed. Returns a frame result. */
+MUST_USE int inlet_take(struct session *session, const struct frame_view *view,
+                        struct payload *owner, const struct inlet_kind *kind);
 /* The session is closed: drop waiting frames and count them as refused. */
 void inlet_close(struct session *session);
 

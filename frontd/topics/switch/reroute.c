@@ -180,7 +180,8 @@ void reroute_add(struct frontd *frontd, uint64_t member, struct exchange *exchan
     loop_timer_ensure(frontd->loop, &self->timer, KEEP_MS);
 }
 
-/* A frontd of version 0.3.0 ignores `returned`, and counts one receiver less. */
+/* Return a request to the frontd that it came from, which chooses another member. Returns false if
+ * that frontd cannot be told now. */
 static bool send_back(struct frontd *frontd, const struct refuser *refuser, const struct run *run,
                       bool was_delivered)
 {

@@ -11,7 +11,6 @@
 #include "common/wire/es.h"
 #include "common/wire/router.view.h"
 
-#include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
 
@@ -138,15 +137,6 @@ void sieve_destroy(struct sieve **self)
         buf_release(&(*self)->exclusions);
         MEM_FREE(*self);
     }
-}
-
-/* Nodes of version 0.3.0 ignore exclusions, and lose the requests that come back to them. */
-const char *sieve_problem(const struct sieve *self, const struct frontd *frontd)
-{
-    return self != NULL && self->exclusions.size != 0 && frontd->peers->node_count > 1 &&
-                   catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_FIVE
-               ? "matcher: a rule denies some of its topics; in a group, that needs cluster level 5"
-               : NULL;
 }
 
 /* --- judging --- */

@@ -26,8 +26,6 @@ struct sieve {
 struct sieve *sieve_new(const struct session *session, uint32_t channel, struct span matchers,
                         struct span group);
 void sieve_destroy(struct sieve **self); /* accepts NULL */
-/* Why this cluster cannot serve the subscription, or NULL. `self` may be NULL. */
-const char *sieve_problem(const struct sieve *self, const struct frontd *frontd);
 /* May the client get the first of these messages? */
 bool sieve_passes(const struct sieve *self, const struct session *session, struct span exchange,
                   struct span messages);

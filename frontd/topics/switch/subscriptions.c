@@ -582,8 +582,7 @@ void subscriptions_check_rights(struct session *session)
     list_init(&denied);
     LIST_EACH (struct subscription, self, &session->subscriptions, of_session) {
         subscription_renew_sieve(self);
-        if (!subscription_is_allowed(self) ||
-            sieve_problem(subscription_sieve(self), session->frontd) != NULL) {
+        if (!subscription_is_allowed(self)) {
             self->state = SUBSCRIPTION_GONE;
             list_move_back(&denied, &self->of_session);
         }

@@ -8,26 +8,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/frame.h"
 
-TEST_WITHIN(an_older_adminctl_is_refused_at_a_removed_record, 60)
-{
-    struct node *node CLOSED_BY(node_down) = NODE_UP();
-    struct raw_page page = {0};
-    struct raw_frame frame;
-    raw_prepare(node, "orders", NULL, 0, 5);
-    struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
-    struct raw *old CLOSED_BY(raw_close) = raw_connect(node);
-    ck_assert(raw_hello_as(old, "adminctl/0.2.0"));
-    raw_expect(old, RAW_HELLO_OK, &frame);
-    ck_assert_uint_eq(raw_remove(raw, "orders", 2, 3), 2);
-    raw_read(raw, "orders", 2, &page);
-    ck_assert(page.code == 0 && page.base == 4 && page.count == 2);
-    raw_read(old, "orders", 1, &page);
-    ck_assert(page.code == 0 && page.count == 1);
-    raw_read(old, "orders", 2, &page);
-    ck_assert_int_eq(page.code, -ERR_UNSUPPORTED);
-    buf_release(&page.batch);
-}
-
 TEST_WITHIN(only_a_table_takes_outputs_that_remove_records, 60)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();

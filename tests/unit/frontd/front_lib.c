@@ -17,8 +17,10 @@
 #include "common/base/mem.h"
 #include "common/store/fs.h"
 #include "common/wire/batch.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/frame.h"
+#include "common/wire/mode.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "frontd/base/frontd.h"
@@ -257,6 +259,9 @@ static void raftd_tell(struct front *front, struct span fields, bool reset)
     }
     pb_append_varint(&changes, 1, front->revision);
     pb_append_varint(&changes, 2, reset);
+    VIEW_WRITE(&changes, catalog_changes,
+               WITH_MESSAGE(mode, catalog_mode,
+                            .level = front->level != 0 ? front->level : CLUSTER_LEVEL_SIX));
     buf_append(&changes, fields);
     fake_event(&front->raftd, RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES, 0, buf_span(&changes),
                (struct span){0});
@@ -268,6 +273,12 @@ static void front_add(struct front *front, struct buf *fields)
     front->revision++;
     raftd_tell(front, buf_span(fields), false);
     buf_release(fields);
+}
+
+void front_set_level(struct front *front, uint32_t level)
+{
+    front->level = level;
+    front_add(front, &(struct buf){0});
 }
 
 void front_add_stream(struct front *front, const char *name)

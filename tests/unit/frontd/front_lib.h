@@ -70,6 +70,7 @@ struct front {
     /* raftd's catalogue */
     struct buf streams; /* CatalogChanges fields */
     uint64_t revision;
+    uint32_t level; /* 0: level 6 */
     uint64_t next_log_group;
     uint64_t next_group_id;
     bool late_changes;           /* answer Ensure before sending the change */
@@ -109,6 +110,8 @@ void fake_stop(struct fake *fake);
 /* Send an event to frontd. Waits for credit. */
 void fake_event(struct fake *fake, uint16_t type, uint64_t subject, struct span meta,
                 struct span body);
+/* Set the cluster's level, and send the change if frontd watches the catalogue. */
+void front_set_level(struct front *front, uint32_t level);
 /* Add a stream to the catalogue, and send the change if frontd watches it. */
 void front_add_stream(struct front *front, const char *name);
 /* Give the stream "orders" three replicas. */

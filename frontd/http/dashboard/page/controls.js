@@ -1,6 +1,5 @@
 // The buttons of a group or push: pause, seek and others, in one stream or a whole Kafka topic.
 import { get, post } from "./api.js";
-import { status } from "./cluster.js";
 import { ask, askByName, plan, warnings } from "./dialog.js";
 import { button, note } from "./dom.js";
 import * as format from "./format.js";
@@ -8,8 +7,6 @@ import { opener, positionInput } from "./inputs.js";
 import { askEach, preview, reach } from "./partitions.js";
 import { deleteGroup } from "./removal.js";
 import { change } from "./settings.js";
-
-const KAFKA_PAUSE_LEVEL = 5;
 
 /**
  * The group's row in the list, which has more than its description.
@@ -56,9 +53,6 @@ export async function postEach(scope, path, query = {}, except = undefined) {
  */
 async function pause(scope, info) {
   const isKafka = info.members.some((member) => member.kafka_partitions !== undefined);
-  if (isKafka && (status.value?.level ?? Infinity) < KAFKA_PAUSE_LEVEL) {
-    throw new Error("To stop Kafka's members, first run adminctl cluster upgrade");
-  }
   await post([...scope.path, "pause"]);
   return `The group is paused.${isKafka ? " Its Kafka members are asked to stop." : ""}`;
 }

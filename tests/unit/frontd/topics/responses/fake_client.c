@@ -117,11 +117,10 @@ void session_send_error(struct session *self, uint32_t channel, uint64_t corr, i
     session_send(self, channel, corr, RAILGUN__FRAME__BODY_ERROR, buf_span(&bytes));
 }
 
-int session_refuse(struct session *self, const struct frame_view *view, int error,
-                   const char *detail)
+int frame_refuse(struct session *self, const struct frame_view *view, int error, const char *detail)
 {
     session_send_error(self, view->channel, view->corr, error, detail);
-    return 0;
+    return FRAME_ANSWERED;
 }
 
 const char *session_name_problem(const char *what, struct span name, char *out, size_t capacity)
@@ -158,8 +157,7 @@ int session_request(struct session *self, const struct frame_view *view, request
                     struct request **ret_request)
 {
     if (session_corr_is_open(self, view->corr)) {
-        (void) session_refuse(self, view, ERR_BAD_REQUEST, NULL);
-        return 1;
+        return frame_refuse(self, view, ERR_BAD_REQUEST, NULL);
     }
     struct request *request = request_take(self->frontd->requests);
     request->frontd = self->frontd;

@@ -395,12 +395,6 @@ void exchanges_unref(struct exchanges *self, struct exchange **exchange)
 
 /* --- routes --- */
 
-const char *routes_topic_problem(const struct frontd *frontd, struct span topic)
-{
-    (void) frontd;
-    return topic_check(topic);
-}
-
 enum routes_result routes_find(struct routes *self, struct exchange *exchange, struct span topic,
                                const struct route **ret_route)
 {
