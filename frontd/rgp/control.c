@@ -128,7 +128,7 @@ static void group_ensured(struct request *ensure, enum bus_outcome outcome,
 static bool would_be_overwritten(const struct session *self, const struct catalog_stream *stream,
                                  struct span group)
 {
-    return !self->is_on_errand && strcmp(self->outlet->protocol, "kafka") != 0 &&
+    return !self->is_on_errand && !self->outlet->is_coordinator &&
            !stream_spec_view(stream->spec).restoring &&
            admin_kafka_problem(self, RAILGUN__FRAME__BODY_GROUP_CONTROL,
                                RAILGUN__GROUP_CONTROL__OP__SEEK, stream, group) != NULL;

@@ -60,11 +60,12 @@ struct publish {
 
 /* --- walking the frame --- */
 
-/* A NATS client does not choose its batches. So its receipt has UINT32_MAX for a message with too
- * many receivers, and the others are published. It has 0 if nobody really got the message. */
-static bool is_from_nats(const struct publish *self)
+/* Does each message have its own result, because the client has not chosen the batch? Then the
+ * receipt has UINT32_MAX for a message with too many receivers, and the other messages are
+ * published. The receipt has 0 if nobody really got the message. */
+static bool has_single_results(const struct publish *self)
 {
-    return strcmp(self->session->outlet->protocol, "nats") == 0;
+    return self->session->outlet->batches_messages;
 }
 
 static void publish_bad(struct publish *self, struct span topic, int error, const char *reason)
@@ -142,7 +143,7 @@ static int publish_other(struct publish *self, const struct es_message *message)
         publish_bad(self, message->topic, ERR_BAD_REQUEST, topic_check(message->topic));
         return 0;
     case ROUTES_FOUND:
-        if (route->error != 0 && !is_from_nats(self)) {
+        if (route->error != 0 && !has_single_results(self)) {
             publish_bad(self, message->topic, route->error, "the message has too many receivers");
             return 0;
         }
@@ -355,7 +356,7 @@ static uint64_t publish_pass(const struct publish *self, struct buf *matched)
             switch_run(frontd, self->exchange, route, &run, &result);
             output += run.messages.size * result.outputs;
             run_release(&run);
-            entities = result.receivers == 0 && is_from_nats(self) ? 0 : entities;
+            entities = result.receivers == 0 && has_single_results(self) ? 0 : entities;
         }
         if (matched != NULL) {
             matched_add(matched, entities, run.count);

@@ -50,9 +50,7 @@ static void read_resume(struct request *request)
 /* Returns true if the request now waits for room for a page of this size. */
 static bool read_waits(struct request *request, uint64_t bytes)
 {
-    /* Kafka's fetches have a budget of their own. */
-    if (strcmp(request->session->outlet->protocol, "kafka") == 0 ||
-        !crowd_must_wait(request->session, bytes)) {
+    if (request->session->outlet->limits_own_reads || !crowd_must_wait(request->session, bytes)) {
         return false;
     }
     struct read_view read = read_view(buf_span(&request->keep));

@@ -202,9 +202,7 @@ int handle_txn(struct session *self, const struct frame_view *view, struct paylo
  * coordinator knows would hold readers back for ever. */
 int transact_admit(struct session *self, const struct frame_view *view)
 {
-    return strcmp(self->outlet->protocol, "kafka") == 0
-               ? 0
-               : auth_require_verb(self, view, ACCESS_OPERATE);
+    return self->outlet->is_coordinator ? 0 : auth_require_verb(self, view, ACCESS_OPERATE);
 }
 
 int handle_transact(struct session *self, const struct frame_view *view,

@@ -13,9 +13,8 @@ struct span session_real_name(const struct session *session, struct span name)
     }
     /* Of those gateways, only JetStream needs the name. Rules for its subjects do not know it. */
     const struct catalog_stream *stream = session_stream(session, real);
-    return strcmp(session->outlet->protocol, "nats") == 0 && !subject_rights_apply(session) &&
-                   stream != NULL && topic_begun_by(stream).count > 1 &&
-                   timer_tables_target(stream).size == 0
+    return session->outlet->serves_jetstream && !subject_rights_apply(session) && stream != NULL &&
+                   topic_begun_by(stream).count > 1 && timer_tables_target(stream).size == 0
                ? real
                : name;
 }

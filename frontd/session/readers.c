@@ -12,11 +12,6 @@
 
 #define USER_LABEL "nats.reader"
 
-static bool speaks_nats(const struct session *session)
-{
-    return strcmp(session->outlet->protocol, "nats") == 0;
-}
-
 static bool is_spec_of_reader(struct span spec)
 {
     LOCAL_OBJECT(config);
@@ -45,7 +40,7 @@ bool readers_allow(const struct session *session, struct span stream, struct spa
                    struct span spec)
 {
     const struct catalog_stream *found =
-        speaks_nats(session) ? session_stream(session, stream) : NULL;
+        session->outlet->serves_jetstream ? session_stream(session, stream) : NULL;
     if (found == NULL || stream_spec_view(found->spec).retention != 0) {
         return false;
     }
@@ -61,5 +56,5 @@ bool readers_allow(const struct session *session, struct span stream, struct spa
 bool readers_exclude(const struct session *session, struct span spec)
 {
     struct span user;
-    return find_user(spec, &user) && !speaks_nats(session);
+    return find_user(spec, &user) && !session->outlet->serves_jetstream;
 }

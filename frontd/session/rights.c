@@ -169,7 +169,7 @@ bool auth_allows_topic(const struct session *session, enum access_verb verb, str
 bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher)
 {
     return (session->who.rules != NULL && folded_has_hash(matcher) &&
-            strcmp(session->outlet->protocol, "nats") == 0) ||
+            session->outlet->checks_subjects) ||
            auth_allows_topic(session, verb, matcher);
 }
 

@@ -43,7 +43,7 @@ int seals_check_frame(struct session *session, const struct frame_view *view)
     bool is_ensure = view->field == FRAME__ENSURE;
     /* The NATS gateway has made JetStream's own checks, and a copier follows its source. */
     if ((!is_ensure && view->field != FRAME__PURGE && view->field != FRAME__REMOVE) ||
-        strcmp(session->outlet->protocol, "nats") == 0 || session->mirror != NULL) {
+        session->outlet->serves_jetstream || session->mirror != NULL) {
         return 0;
     }
     const struct catalog_stream *stream =

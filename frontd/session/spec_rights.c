@@ -90,9 +90,8 @@ static bool is_queues_own(const struct session *session, struct span stream, str
         return false;
     }
     const struct catalog_stream *dead = session_stream(session, span_of_field(dlq->stream));
-    bool is_nats = strcmp(session->outlet->protocol, "nats") == 0;
     return (spec_is_dead_of_queue(dead) ||
-            (is_nats && spec_is_unmarked_dead(session, dead, stream))) &&
+            (session->outlet->serves_jetstream && spec_is_unmarked_dead(session, dead, stream))) &&
            may(session, ACCESS_CONSUME, stream, group);
 }
 

@@ -12,7 +12,7 @@ enum { STREAM_VERBS = ACCESS_PUB | ACCESS_SUB | ACCESS_CONSUME | ACCESS_ENSURE |
 bool subject_rights_stand_alone(const struct session *session)
 {
     return session->who.rules != NULL && rules_have(session->who.rules, RULES_SUBJECT) &&
-           strcmp(session->outlet->protocol, "nats") == 0;
+           session->outlet->checks_subjects;
 }
 
 static bool contains(struct span text, const char *part)

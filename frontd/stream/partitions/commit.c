@@ -281,7 +281,7 @@ int whole_settle(const struct whole *whole)
         return session_must_name_partition(whole->session) ? whole_refuse(whole, "this client")
                                                            : whole_pass(whole);
     }
-    struct settling *self = job_new(fanout_of(whole->session, whole->handle), whole->view, &kind);
+    struct settling *self = whole_job_new(whole, &kind);
     bool *is_asked = MEM_NEW_ARRAY(whole->topic.count, bool);
     VIEW_EACH (receipt, receipt, settle.receipts) {
         uint64_t partition = position_partition(receipt.offset);

@@ -215,6 +215,7 @@ static void job_free(struct job *self)
     list_remove(&self->of_fanout);
     self->fanout->job_count--;
     buf_release(&self->error);
+    buf_release(&self->frame);
     mem_free(self);
 }
 

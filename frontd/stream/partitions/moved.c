@@ -22,9 +22,7 @@ struct other {
 
 struct moving {
     struct job job;
-    struct buf bytes;
-    struct publish_view publish; /* points into `bytes` */
-    uint64_t log_group;          /* of partition 0 */
+    struct publish_view publish; /* points into job.frame */
     struct batch_record *records;
     uint32_t *places; /* the partition of each record */
     uint32_t count;
@@ -112,7 +110,7 @@ static void on_answer(struct job *job, uint32_t tag, const struct frame_view *an
                       const struct slice *batch)
 {
     struct moving *self = (struct moving *) job;
-    struct topic topic = session_topic(job->fanout->session, self->log_group);
+    struct topic topic = job_topic(job);
     struct found found;
     if (answer->field == BODY(DEDUP_OK)) {
         take_known_ids(self, tag, dedup_ok_view(answer->body).knows);
@@ -158,7 +156,7 @@ static void keep_together(struct moving *self)
 static void on_done(struct job *job)
 {
     struct moving *self = (struct moving *) job;
-    struct topic topic = session_topic(job->fanout->session, self->log_group);
+    struct topic topic = job_topic(job);
     if (job_has_failed(job)) {
         return;
     }
@@ -190,7 +188,6 @@ static void on_end(struct job *job)
     mem_free(self->others);
     mem_free(self->places);
     mem_free(self->records);
-    buf_release(&self->bytes);
 }
 
 bool moved_takes(const struct whole *whole, const struct placing *placing)
@@ -204,12 +201,11 @@ bool moved_takes(const struct whole *whole, const struct placing *placing)
                                                               topic, topic->count - 1)))) {
         return false;
     }
-    struct moving *self = job_new(fanout_of(whole->session, whole->handle), whole->view, &kind);
+    struct moving *self = whole_job_new(whole, &kind);
     self->job.sender = JOB_OF_SERVER; /* a publisher need not have the right to read */
     self->job.fanout->holds_publishes = true;
-    buf_append(&self->bytes, whole->view->body);
-    self->publish = publish_view(buf_span(&self->bytes));
-    self->log_group = topic->first->log_group;
+    buf_append(&self->job.frame, whole->view->body);
+    self->publish = publish_view(buf_span(&self->job.frame));
     self->partitions = topic->count;
     self->others = MEM_NEW_ARRAY(topic->count, struct other);
     self->records = MEM_NEW_ARRAY(placing->records, struct batch_record);

@@ -46,9 +46,8 @@ static const struct rule rules[] = {
 
 bool session_names_streams(const struct session *session)
 {
-    const char *protocol = session->outlet->protocol;
-    return session->mirror != NULL || strcmp(protocol, "kafka") == 0 ||
-           strcmp(protocol, "amqp") == 0 || strcmp(session->client, "railgun-copier") == 0 ||
+    return session->mirror != NULL || session->outlet->chooses_partitions ||
+           strcmp(session->client, "railgun-copier") == 0 ||
            (session->is_owner && strcmp(session->client, "pushd") == 0);
 }
 
@@ -62,6 +61,18 @@ struct topic session_topic(const struct session *session, uint64_t log_group)
     const struct catalog_stream *first =
         catalog_find_log_group(session->frontd->catalog, log_group);
     return first != NULL ? topic_begun_by(first) : (struct topic){0};
+}
+
+void *whole_job_new(const struct whole *self, const struct job_kind *kind)
+{
+    struct job *job = job_new(fanout_of(self->session, self->handle), self->view, kind);
+    job->log_group = self->topic.first->log_group;
+    return job;
+}
+
+struct topic job_topic(const struct job *job)
+{
+    return session_topic(job->fanout->session, job->log_group);
 }
 
 uint32_t partition_of_key(struct span key, uint32_t count)

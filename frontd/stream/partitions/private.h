@@ -75,22 +75,26 @@ struct whole {
     session_handler_fn *handle;
     struct topic topic;
 };
-/* Each returns like a session_handler_fn. */
-typedef int whole_fn(const struct whole *self);
+/* Handle such a frame. Returns a frame result. */
+typedef MUST_USE int whole_fn(const struct whole *self);
 /* Treat the frame as one about partition 0. */
 whole_fn whole_pass;
 /* Refuse the frame, because `what` needs one partition. */
-int whole_refuse(const struct whole *self, const char *what);
+MUST_USE int whole_refuse(const struct whole *self, const char *what);
 const char *topic_explain(const struct session *session, const struct topic *topic,
                           const char *what, struct buf *out);
-/* Check the client's stream_id. Returns 0 if it is empty, or that of partition 0. */
-int whole_check_pin(const struct whole *self, struct span pin);
+/* Check that the client's stream_id is empty, or that of partition 0. Returns a frame result. */
+MUST_USE int whole_check_pin(const struct whole *self, struct span pin);
 /* Does the client always mean the stream of a name, because it handles partitions itself? */
 bool session_names_streams(const struct session *session);
-/* Is such a client refused if it names a topic without asking for the whole? */
+/* Is the client refused if it names a topic without asking for the whole? adminctl is not: it goes
+ * through the partitions itself, and version 0.5.0 calls partition 0 by the topic's name. */
 bool session_must_name_partition(const struct session *session);
-/* The topic that a job has begun with; its count is 0 if it is gone. */
+/* Return the topic whose partition 0 has this log group. Its count is 0 if the topic is gone. */
 struct topic session_topic(const struct session *session, uint64_t log_group);
+/* Begin a job for the frame, like job_new. job_topic returns the frame's topic as it is now. */
+void *whole_job_new(const struct whole *self, const struct job_kind *kind);
+struct topic job_topic(const struct job *job);
 
 /* --- elsewhere.c --- */
 

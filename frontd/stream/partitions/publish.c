@@ -301,8 +301,7 @@ int whole_publish(const struct whole *self)
         publish_spread(fanout_of(self->session, self->handle), self->view, &self->topic, publish,
                        NULL);
     } else {
-        ask_partition(job_new(fanout_of(self->session, self->handle), self->view, &PASSING),
-                      &self->topic, placing.partition, publish);
+        ask_partition(whole_job_new(self, &PASSING), &self->topic, placing.partition, publish);
     }
     return 0;
 }
@@ -320,7 +319,7 @@ int whole_timers(const struct whole *self)
     if (timers.op == RAILGUN__TIMERS__OP__LIST) {
         return whole_refuse(self, "a list of timers");
     }
-    struct job *job = job_new(fanout_of(self->session, self->handle), self->view, &PASSING);
+    struct job *job = whole_job_new(self, &PASSING);
     timers.has_batch = false;
     timers.batch = (struct span){0};
     for (uint32_t i = 0; i < self->topic.count; i++) {

@@ -31,9 +31,7 @@ struct place {
 
 struct reading {
     struct job job;
-    struct buf bytes;
-    struct read_view read; /* points into `bytes` */
-    uint64_t log_group;    /* of partition 0 */
+    struct read_view read; /* points into job.frame */
     struct place *places;
     uint32_t count;
     uint32_t turn;
@@ -153,7 +151,7 @@ static void stop_waiting(struct reading *self)
 
 static void go_on(struct reading *self)
 {
-    struct topic topic = session_topic(self->job.fanout->session, self->log_group);
+    struct topic topic = job_topic(&self->job);
     stop_waiting(self);
     if (topic.count < self->count) {
         job_fail(&self->job, ERR_STREAM_DELETED, NULL);
@@ -228,7 +226,7 @@ static bool is_better(const struct reading *self, uint32_t partition,
 static void take_comparison(struct reading *self, uint32_t tag, const struct frame_view *answer,
                             const struct slice *batch)
 {
-    struct topic topic = session_topic(self->job.fanout->session, self->log_group);
+    struct topic topic = job_topic(&self->job);
     struct found found;
     if (elsewhere_take(&self->newest.elsewhere, &self->job, &topic, tag, answer, batch, &found) &&
         newest_outdates(&self->newest, &found)) {
@@ -269,7 +267,7 @@ static void on_answer(struct job *job, uint32_t partition, const struct frame_vi
         slice_release(&self->batch);
         self->batch = has_records ? slice_ref(batch) : self->batch;
     }
-    struct topic topic = session_topic(job->fanout->session, self->log_group);
+    struct topic topic = job_topic(job);
     if (is_for_key(self) && page.count == 0 && place->next < place->end &&
         partition < topic.count) {
         ask(self, &topic, partition); /* logd searches a limited part at a time */
@@ -302,7 +300,7 @@ static void on_done(struct job *job)
 {
     struct reading *self = (struct reading *) job;
     struct session *session = job->fanout->session;
-    struct topic topic = session_topic(session, self->log_group);
+    struct topic topic = job_topic(&self->job);
     uint64_t now_ms = loop_now_ms(session->frontd->loop);
     bool has_records = self->batch.bytes.size != 0;
     if (job_has_failed(job)) {
@@ -338,7 +336,6 @@ static void on_end(struct job *job)
     stop_waiting(self);
     newest_release(&self->newest);
     mem_free(self->places);
-    buf_release(&self->bytes);
     buf_release(&self->page);
     slice_release(&self->batch);
 }
@@ -389,9 +386,8 @@ int whole_read(const struct whole *whole)
     if (result != 0) {
         return result;
     }
-    struct reading *self = job_new(fanout_of(whole->session, whole->handle), whole->view, &kind);
-    self->read = read_view(read_view_write(&self->bytes, &read));
-    self->log_group = whole->topic.first->log_group;
+    struct reading *self = whole_job_new(whole, &kind);
+    self->read = read_view(read_view_write(&self->job.frame, &read));
     self->count = whole->topic.count;
     self->places = MEM_NEW_ARRAY(self->count, struct place);
     self->places[0].next = self->places[0].since = next;

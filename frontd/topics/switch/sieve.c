@@ -181,7 +181,7 @@ bool sieve_passes(const struct sieve *self, const struct session *session, struc
     }
     if (span_begins_with(message.topic, span_of(SIEVE_AMQP_REPLIES)) &&
         uuid_parse(span_after(message.topic, strlen(SIEVE_AMQP_REPLIES)), &(struct uuid){0}) == 0 &&
-        strcmp(session->outlet->protocol, "amqp") != 0) {
+        !session->outlet->checks_direct_replies) {
         return false;
     }
     struct push_copy copy;
