@@ -151,6 +151,7 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses unused "'bad' is never used" python3 $here/unused.py $here/bad/common/base/bad.c
     run tidy sh $here/tidy.sh
     refuses tidy "use str_copy" sh $here/tidy.sh $here/bad
+    refuses tidy "give struct outlet an ability" sh $here/tidy.sh $here/bad
     run clang-format remembered '*.[ch] *.java .clang-format' sh -c "echo \"$sources\" | xargs -r clang-format --dry-run -Werror"
     refuses clang-format "clang-formatted" clang-format --dry-run -Werror $here/bad/common/base/bad.c
     run shellcheck remembered '*.sh .ci systemd' shellcheck -x -S warning .ci/run $scripts

@@ -11,3 +11,4 @@ int bad(char *out, const char *in)
       return *p;
   return 0; 
 }
+#define IS_KAFKA(session) (strcmp((session)->outlet->protocol, "kafka") == 0)
