@@ -1,5 +1,5 @@
 /* mirror_problem: how adminctl tells a mirror's problem with one stream from one with the whole
- * source. Release 0.3.0 writes the same words, so they must never change. */
+ * source. These words are stored, so they must never change. */
 #ifndef COMMON_WIRE_MIRROR_PROBLEM_H
 #define COMMON_WIRE_MIRROR_PROBLEM_H
 

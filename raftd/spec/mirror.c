@@ -38,12 +38,6 @@ bool spec_is_frozen(const struct spec *self)
     return of_stream(self, SPEC_STREAM_FROZEN) == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES;
 }
 
-bool spec_uses_mirrors(const struct spec *self)
-{
-    return self->kind == SPEC_STREAM ? (self->given & ROLE) != 0 || spec_is_mirror(self)
-                                     : spec_is_copied(self);
-}
-
 int spec_mirror_check(const struct ensure_request *request, struct buf *problem)
 {
     const struct spec *wanted = &request->wanted;

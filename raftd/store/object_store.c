@@ -288,11 +288,11 @@ static void make_cache_key(const ProtobufCBinaryData *master_key, uint8_t out[CA
 }
 
 /* Append a secret for a daemon of this node, whose name proves nothing. Without isolation, all can
- * read our files anyway. The bus admits an older daemon only until the level is raised. */
+ * read our files anyway. */
 static int wrap_secret(const struct object_store *self, const struct bus_link *link,
                        struct span secret, struct buf *out)
 {
-    if (secret.size == 0 || !isolation_is_on() || bus_link_level(link) < ENVELOPE_LEVEL) {
+    if (secret.size == 0 || !isolation_is_on()) {
         buf_append(out, secret);
         return 0;
     }

@@ -134,14 +134,13 @@ TEST(only_saving_rules_at_level_5_makes_them_current)
                                .user = borrowed("old"), .namespace_ = borrowed("a"),
                                .rules = &rule,          .n_rules = 1,
                                .binding = &binding};
-    ck_assert_int_eq(users_decide(users, &request, 1, CLUSTER_LEVEL_FOUR, &decided, &detail), 0);
+    ck_assert_int_eq(users_decide(users, &request, 1, 4, &decided, &detail), 0);
     ck_assert_int_eq(users_apply(users, buf_span(&decided)), 0);
     request.user = borrowed("restored");
     request.has_earlier_rules = request.earlier_rules = true;
     ck_assert_int_eq(users_change(users, &request, 1, &detail), 0);
     request.op = RAILGUN__ACCESS__OP__BIND;
-    ck_assert_int_eq(users_decide(users, &request, 1, CLUSTER_LEVEL_FOUR, &decided, &detail),
-                     ERR_UNSUPPORTED);
+    ck_assert_int_eq(users_decide(users, &request, 1, 4, &decided, &detail), ERR_UNSUPPORTED);
     EXPECT(0, BIND, "old", KEY);
     ck_assert(!users_at(users, 0)->has_current_rules && !users_at(users, 1)->has_current_rules);
     EXPECT(0, SET_ROLES, "old", "");
