@@ -8,6 +8,7 @@
 #include "common/store/steady.h"
 #include "common/wire/catalog.view.h"
 #include "raftd/base/barrier.h"
+#include "raftd/base/level.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/cluster/generation.h"
@@ -19,7 +20,6 @@
 #include "raftd/leader/reconciler.h"
 #include "raftd/leader/room_maker.h"
 #include "raftd/requests/handle.h"
-#include "raftd/requests/level.h"
 #include "raftd/store/claim.h"
 
 enum { RAFTD_STORE_PENDING_MAX = 1024 };
@@ -87,9 +87,9 @@ void raftd_on_change(void *ud, const struct catalog_change *change)
         reaper_expect(self->reaper, change->stream->spec.numbers[SPEC_STREAM_DELETE_GRACE]);
     }
     if (self->membership != NULL && change->kind == CATALOG_MODE_CHANGED) {
-        level_enforce(self, self->parts.log);
+        level_enforce(self->parts.catalog, raftd_bus(self), self->parts.log);
         reaper_look(self->reaper);
-        membership_announce(self->membership); /* a higher level has room for its zone */
+        membership_announce(self->membership); /* it was silent while the level was old */
         claim_look(self->claim);
     }
     if (self->membership != NULL && change->kind == CATALOG_NODES_CHANGED) {
@@ -181,6 +181,7 @@ static void raftd_on_lead(void *ud)
     reaper_look(self->reaper);
     room_maker_lead(self->room_maker);
     reconciler_lead(self->reconciler);
+    loop_timer_start(daemon_loop(self->context), &self->level_timer, 0);
 }
 
 static void raftd_on_follow(void *ud, uint32_t leader)

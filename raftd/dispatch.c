@@ -98,7 +98,15 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
         recover_on_step(self, message);
         return true;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER:
-        return recover_answer_here(self, message) || handle_cluster_here(self, link, message);
+        if (recover_answer_here(self, message)) {
+            return true;
+        }
+        if (bus_link_node(link) != 0 || raftd_leads(self) ||
+            cluster_view(message->meta).op != RAILGUN__CLUSTER__OP__STATUS) {
+            return false;
+        }
+        handle_request(self, message); /* asks the leader, but can do without it */
+        return true;
     default:
         return false;
     }
@@ -134,9 +142,8 @@ void raftd_lead_request(void *ud, struct bus_message *message)
  * no request goes round in circles. */
 static bool raftd_passes_for(const struct raftd *self, uint32_t node)
 {
-    const struct catalog *catalog = raftd_catalog(self);
-    return catalog_level(catalog) >= CLUSTER_LEVEL_PLAN && !leader_is_followed(self->leader) &&
-           raftd_votes(self, (uint32_t) catalog_node(catalog)) && !raftd_votes(self, node);
+    return !leader_is_followed(self->leader) && raftd_votes(self, raftd_node(self)) &&
+           !raftd_votes(self, node);
 }
 
 void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *message)

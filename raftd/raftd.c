@@ -12,6 +12,7 @@
 #include "common/run/turns.h"
 #include "common/store/small_disk.h"
 #include "common/store/steady.h"
+#include "raftd/base/level.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/barrier.h"
 #include "raftd/cluster/quorum.h"
@@ -27,7 +28,6 @@
 #include "raftd/gauges.h"
 #include "raftd/cluster/generation.h"
 #include "raftd/cluster/joining.h"
-#include "raftd/requests/level.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/private.h"
 #include "raftd/leader/reaper.h"
@@ -37,7 +37,7 @@
 #include "raftd/settings.h"
 #include "raftd/health/survey.h"
 
-enum { RAFTD_HAND_OVER_MS = 3000 };
+enum { RAFTD_HAND_OVER_MS = 3000, RAFTD_RAISE_AGAIN_MS = 1000 };
 
 /* --- the turn --- */
 
@@ -72,6 +72,19 @@ static void raftd_on_turn_end(void *ud)
          !quorum_hand_over(self->quorum))) {
         daemon_drained(self->context);
     }
+}
+
+/* Raise an old level, also if the leader has nothing else to propose. */
+static void raftd_on_level_timer(struct wheel_timer *timer, void *ud)
+{
+    struct raftd *self = ud;
+    if (!level_is_old(self->parts.catalog)) {
+        return;
+    }
+    if (raftd_leads(self) && raftd_propose_own(self, NULL) == 0) {
+        log_info("the level is raised to 6", "from=%" PRIu32, catalog_level(self->parts.catalog));
+    }
+    loop_timer_start(daemon_loop(self->context), timer, RAFTD_RAISE_AGAIN_MS);
 }
 
 static int raftd_send_changes(void *ud, struct bus_link *link, struct span changes)
@@ -195,7 +208,8 @@ static int raftd_open_log(struct raftd *self)
         log_error("the journal cannot be watched", "error=%s", err_name(ERR_NO_MEMORY));
         return ERR_NO_MEMORY;
     }
-    level_enforce(self, self->parts.log);
+    level_enforce(self->parts.catalog, raftd_bus(self), self->parts.log);
+    loop_timer_start(loop, &self->level_timer, 0);
     return generation_open(self->owner, self, self->context, self->parts.log, &self->generation);
 }
 
@@ -345,6 +359,7 @@ static int raftd_start(struct daemon_context *context, void **ret_self)
     self->parts.lock_fd = -1;
     self->owner = owner_new(daemon_loop(context));
     owner_timer(self->owner, &self->commit_timer, raftd_on_commit_timer, self);
+    owner_timer(self->owner, &self->level_timer, raftd_on_level_timer, self);
     int error = raftd_check_disk(self->conf);
     error = error != 0 ? error : raftd_enter(self);
     if (error != 0) {

@@ -10,6 +10,7 @@
 #include "common/base/hash.h"
 #include "common/wire/message.h"
 #include "common/wire/mode.h"
+#include "common/wire/old_levels.h"
 
 enum { SCRAM_HASHES = 2, ISSUER_SIZE_MAX = 1024 };
 
@@ -61,7 +62,7 @@ static int take_password(struct draft *self, const Railgun__UserBinding *given,
     if (self->detail != NULL) {
         return ERR_BAD_REQUEST;
     }
-    if (given->has_salted && self->level < CLUSTER_LEVEL_QUEUES) {
+    if (given->has_salted && old_rule_holds(OLD_NO_SALTED_PASSWORDS, self->level)) {
         return draft_refuse(self, ERR_UNSUPPORTED, "a password with RabbitMQ's hash");
     }
     binding->has_salted = given->has_salted;

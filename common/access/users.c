@@ -1,5 +1,4 @@
-/* users: see the header. Owns each user and quota twice: encoded, and unpacked. Must keep their
- * order as older releases do, because daemons at level 2 compare checksums of the encoded table. */
+/* users: see the header. Owns each user and quota twice: encoded, and unpacked. */
 #include "common/access/users.h"
 
 #include "common/access/binding.h"

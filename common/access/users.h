@@ -16,7 +16,7 @@ enum {
     USERS_MAX = 20000,
     USERS_QUOTAS_MAX = 20000,
     USERS_BYTES_MAX = 32 << 20, /* size of the table, which a daemon gets in one message */
-    /* At level 2, the whole table is sent after each change. */
+    /* the limits of OLD_FEW_USERS (common/wire/old_levels.h) */
     USERS_LEVEL_2_MAX = 1000,
     USERS_LEVEL_2_QUOTAS_MAX = 4096,
     USERS_LEVEL_2_BYTES_MAX = 256 << 10,
@@ -76,12 +76,11 @@ uint64_t users_quota_serial(const struct users *self);
 bool quota_has_limits(const Railgun__Quota *quota);
 
 /* Decide the change that a request asks for at this level of the cluster, and append it to `out` as
- * a UserChange. Returns 0 or an error. *ret_detail: a text for people, never freed; if a
- * higher level would accept the request, it names the feature. */
+ * a UserChange. Returns 0 or an error. *ret_detail: a text for people, never freed. */
 int users_decide(const struct users *self, const Railgun__Access *request, uint64_t now_us,
                  uint32_t level, struct buf *out, const char **ret_detail);
 
-/* Has the request something that version 0.4.0 does not know? */
+/* Has the request something that needs level 6? */
 bool users_need_level_6(const Railgun__Access *request);
 #define USERS_OF_LEVEL_6 "a rule with exchange:, or a password with RabbitMQ's hash"
 

@@ -1,6 +1,6 @@
 /* users_decide: turns a request into a change of the table of users (users.h). Owns nothing. Must
- * decide below level 5 as older releases do, because each replica of the catalogue decides for
- * itself. */
+ * decide old entries by the rules of their level (common/wire/old_levels.h), because each replica
+ * of the catalogue decides for itself. */
 #include "common/access/users.h"
 
 #include <string.h>
@@ -16,7 +16,7 @@
 #include "common/base/name.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"
-#include "common/wire/mode.h"
+#include "common/wire/old_levels.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -89,7 +89,8 @@ static void draft_release(struct draft *self)
 
 /* --- rights and tokens --- */
 
-/* An older adminctl does not say that it restores, but only then its token has a time. */
+/* Does the request restore rules that were saved below level 5? Old entries do not say that they
+ * restore, but only then their token has a time. */
 static bool has_earlier_rules(const Railgun__Access *change)
 {
     return change->earlier_rules ||
@@ -100,11 +101,11 @@ static int set_roles(struct draft *draft, const Railgun__Access *change)
 {
     Railgun__User *user = &draft->user;
     uint32_t verbs = 0;
-    bool is_level_5 = draft->level >= CLUSTER_LEVEL_FIVE;
-    bool may_have_none = is_level_5 && change->has_earlier_rules; /* a restore */
+    bool is_current = !old_rule_holds(OLD_NARROW_ACCESS_RULES, draft->level);
+    bool may_have_none = is_current && change->has_earlier_rules; /* a restore */
     bool is_valid = change->n_roles <= USER_ROLES_MAX &&
                     (change->n_roles + change->n_rules > 0 || may_have_none);
-    user->has_current_rules = user->current_rules = is_level_5 && !has_earlier_rules(change);
+    user->has_current_rules = user->current_rules = is_current && !has_earlier_rules(change);
     for (size_t i = 0; is_valid && i < change->n_roles; i++) {
         is_valid = role_find(span_of(change->roles[i]), &verbs) == 0;
     }
@@ -120,7 +121,8 @@ static int set_roles(struct draft *draft, const Railgun__Access *change)
         return draft_refuse(draft, user->n_rules > RULES_MAX ? ERR_QUOTA : ERR_BAD_REQUEST,
                             problem);
     }
-    if (draft->level < CLUSTER_LEVEL_QUEUES && rules_need_level_6(user->rules, user->n_rules)) {
+    if (old_rule_holds(OLD_NO_EXCHANGE_RULES, draft->level) &&
+        rules_need_level_6(user->rules, user->n_rules)) {
         return draft_refuse(draft, ERR_UNSUPPORTED, "a rule with exchange:");
     }
     if (!user->current_rules && rules_need_level_5(user->rules, user->n_rules)) {
@@ -165,8 +167,8 @@ static int add_token(struct draft *draft, const Railgun__Access *change)
     Railgun__UserToken *token = draft_memory(draft, sizeof(*token));
     *token = (Railgun__UserToken){MESSAGE(user_token), .token_id = given->token_id,
                                   WITH(hash, given->hash), WITH(created_us, draft->now_us)};
-    token->has_scram =
-        draft->level >= CLUSTER_LEVEL_FOUR && given->scram.len == SCRAM_VERIFIERS_SIZE;
+    token->has_scram = !old_rule_holds(OLD_TOKENS_LACK_SCRAM, draft->level) &&
+                       given->scram.len == SCRAM_VERIFIERS_SIZE;
     token->scram = given->scram;
     token->has_expires_us = change->has_ttl_ms;
     token->expires_us = change->has_ttl_ms ? draft->now_us + change->ttl_ms * 1000 : 0;
@@ -215,7 +217,7 @@ int draft_name_user(struct draft *self, char *name, char *namespace_)
 static int add_user(struct draft *draft, const Railgun__Access *change)
 {
     int result = draft_name_user(draft, change->user, change->namespace_);
-    if (result == 0 && draft->level >= CLUSTER_LEVEL_FIVE) { /* older releases ignore these */
+    if (result == 0 && !old_rule_holds(OLD_NO_IDENTITIES, draft->level)) {
         result = draft_restore_bindings(draft, change);
         result = result != 0 ? result : draft_add_acls(draft, change);
     }
@@ -230,7 +232,8 @@ static int draft_change(struct draft *draft, const Railgun__Access *change)
         return before == NULL ? add_user(draft, change)
                               : draft_refuse(draft, ERR_DIFFERS, "there is a user of this name");
     }
-    if (change->op >= RAILGUN__ACCESS__OP__BIND && draft->level < CLUSTER_LEVEL_FIVE) {
+    if (change->op >= RAILGUN__ACCESS__OP__BIND &&
+        old_rule_holds(OLD_NO_IDENTITIES, draft->level)) {
         return draft_refuse(draft, ERR_UNSUPPORTED, "a user with an outside identity or an ACL");
     }
     if (change->op >= RAILGUN__ACCESS__OP__ADD_ACLS &&
@@ -308,7 +311,7 @@ bool users_need_level_6(const Railgun__Access *request)
 int users_decide(const struct users *self, const Railgun__Access *request, uint64_t now_us,
                  uint32_t level, struct buf *out, const char **ret_detail)
 {
-    const struct room *room = &rooms[level == CLUSTER_LEVEL_OLDEST];
+    const struct room *room = &rooms[old_rule_holds(OLD_FEW_USERS, level)];
     if (request->op == RAILGUN__ACCESS__OP__SET_QUOTA) {
         return set_quota(self, room, request->quota, out, ret_detail);
     }

@@ -11,8 +11,8 @@ static size_t bundle_bytes(const struct bus_link *link)
 bool bus_bundle_takes(const struct bus_link *link, const struct bus_head *head)
 {
     size_t size_max = link->path.is_tcp ? BUS_INLINE_MAX : BUS_LOCAL_BUNDLED_MAX;
-    return link->level >= BUS_LEVEL_BUNDLES && !link->path.is_relayed &&
-           bus_kind_is_bundled(head->kind) && head->meta_size + head->body_size <= size_max &&
+    return !link->path.is_relayed && bus_kind_is_bundled(head->kind) &&
+           head->meta_size + head->body_size <= size_max &&
            link->message_bytes_max / 2 >= bundle_bytes(link);
 }
 

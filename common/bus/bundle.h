@@ -1,5 +1,5 @@
 /* bundle: small requests, replies and events wait until the end of the loop's turn. Those for one
- * link then go as one message, if the peer supports level 3. @thread the loop's own */
+ * link then go as one message. @thread the loop's own */
 #ifndef COMMON_BUS_BUNDLE_H
 #define COMMON_BUS_BUNDLE_H
 

@@ -127,16 +127,16 @@ const struct bus_peer *bus_peer_next(const struct bus *self, const struct bus_pe
 /* Set the cluster when it becomes known. Later HELLOs contain it. */
 void bus_set_cluster(struct bus *self, const struct uuid *cluster);
 
-/* Levels of formats: the highest that this release supports, and that of a daemon whose HELLO names
- * none. */
-enum { BUS_LEVEL = 7, BUS_LEVEL_UNSAID = 2 };
+/* Levels of formats (common/wire/mode.h): the highest that this release supports, and the lowest
+ * that each peer must support. */
+enum { BUS_LEVEL = 7, BUS_LEVEL_MIN = 6 };
 /* From now on, daemons that do not support this level get no session (ERR_VERSION), on this node or
  * another. The sessions that they have end. */
 void bus_require_level(struct bus *self, uint32_t level);
 
 /* --- a link --- */
 uint32_t bus_link_level(const struct bus_link *link);      /* the highest that the peer supports */
-const char *bus_link_version(const struct bus_link *link); /* the peer's release: "0.2.0" */
+const char *bus_link_version(const struct bus_link *link); /* the peer's release: "0.5.0" */
 const char *bus_link_name(const struct bus_link *link);    /* "frontd-0" */
 uint64_t bus_link_epoch(const struct bus_link *link);      /* the epoch of the peer's process */
 uint64_t bus_link_id(const struct bus_link *link); /* unique in this process, never reused */

@@ -132,11 +132,6 @@ int bus_hello_read(struct span meta, struct bus_hello *ret_hello)
     return 0;
 }
 
-uint32_t bus_hello_level(const struct bus_hello *hello)
-{
-    return hello->level != 0 ? hello->level : BUS_LEVEL_UNSAID;
-}
-
 int bus_name_check(struct span name)
 {
     if (name.size == 0 || name.size > BUS_NAME_MAX) {

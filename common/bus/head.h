@@ -33,7 +33,7 @@ enum bus_kind {
     /* shows that the sender's loop runs, and whether the connection still exists. `subject`: so
      * many more seconds of silence are to be expected (pulse.c) */
     BUS_KIND_PROBE,
-    /* from level 3 on. The body is a series of requests, replies and events, each with head, meta
+    /* The body is a series of requests, replies and events, each with head, meta
      * and body; only their heads return credit */
     BUS_KIND_BUNDLE,
     BUS_KIND_COUNT,
@@ -79,9 +79,6 @@ struct bus_hello {
 void bus_hello_write(const struct bus_hello *hello, struct buf *out);
 /* Returns 0 or ERR_PROTOCOL. */
 int bus_hello_read(struct span meta, struct bus_hello *ret_hello);
-
-/* The highest level that the sender supports. */
-uint32_t bus_hello_level(const struct bus_hello *hello);
 
 /* Check a name, which is also a file name: 1 to BUS_NAME_MAX characters of [A-Za-z0-9_-]. */
 int bus_name_check(struct span name);

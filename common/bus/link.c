@@ -23,8 +23,7 @@ struct bus_link *bus_link_new(struct bus *bus, const struct bus_path *path, uint
     /* cannot fail: the texts have the same sizes */
     (void) str_copy(link->name, sizeof(link->name), span_of(hello->name));
     (void) str_copy(link->version, sizeof(link->version), span_of(hello->version));
-    link->level = bus_hello_level(hello);
-    link->path.splits_meta = path->is_tcp && link->level >= BUS_LEVEL_META_IN_PIECES;
+    link->level = hello->level;
     link->cluster = hello->cluster;
     link->id = ++bus->last_link_id;
     link->epoch = hello->epoch;
@@ -478,7 +477,7 @@ uint32_t bus_link_level(const struct bus_link *link)
 
 const char *bus_link_version(const struct bus_link *link)
 {
-    return link->version[0] != '\0' ? link->version : "0.1.0"; /* the last one that did not say */
+    return link->version;
 }
 
 uint64_t bus_link_epoch(const struct bus_link *link)

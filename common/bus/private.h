@@ -39,10 +39,7 @@ enum {
     BUS_PIECE_BYTES = 64 << 10,
     /* One system call sends this much to another node. With ZeroMQ's 8 KiB, a piece takes two. */
     BUS_WRITE_BYTES = 256 << 10,
-    BUS_LEVEL_META_IN_PIECES = 3, /* from this level on, peers take a large meta in pieces, too */
-    BUS_LEVEL_BUNDLES = 3,        /* from this level on, peers take bundles */
-    BUS_LEVEL_PULSE = 6,          /* from this level on, peers send a probe each second */
-    BUS_BUNDLE_BYTES = 32 << 10,  /* from this size on, a bundle is sent before the turn ends */
+    BUS_BUNDLE_BYTES = 32 << 10, /* from this size on, a bundle is sent before the turn ends */
     /* Within a node, bundles are larger, and take batches of Kafka's usual size. Copying these is
      * cheaper than waking threads for each, and logd stores all of a request in one round. */
     BUS_LOCAL_BUNDLE_BYTES = 256 << 10,
@@ -84,8 +81,7 @@ struct bus_path {
     void *handle;
     struct loop_socket *watch;
     struct bus_listener *listener; /* NULL: a DEALER */
-    bool is_tcp;                   /* large bodies are sent in pieces */
-    bool splits_meta;              /* ... and so is a large meta */
+    bool is_tcp;                   /* a large body or meta is sent in pieces */
     uint32_t route;                /* the number in an automatic routing id */
     bool is_relayed;
     struct mesh_session *session; /* NULL: not relayed, or it has ended */

@@ -3,9 +3,7 @@
  * carriers. Must never blame a peer for the time in which this process stood still.
  *
  * ZeroMQ's heartbeats are not used: its own thread answers them while the loop hangs, and their
- * timer can abort a process that closes a socket. Releases before level 6 have only those. Between
- * nodes they count, like all bytes that arrive. Within a node, ZeroMQ ends the connection when they
- * stop. */
+ * timer can abort a process that closes a socket. */
 #include "common/bus/private.h"
 
 #include <netinet/in.h>
@@ -15,7 +13,7 @@
 #include "common/base/minmax.h"
 
 enum {
-    ROUND_MS = 1000, /* earlier releases end a connection between nodes after 2 s of silence */
+    ROUND_MS = 1000,
     LATE_MS = 1500,
     SILENT_ROUNDS_TCP = 3,
     SILENT_ROUNDS_LOCAL = 7, /* there is no other daemon to turn to */
@@ -82,7 +80,7 @@ void bus_pulse_round(struct bus *self, uint64_t gap_ms)
             continue;
         }
         link_probe(link);
-        if (!is_late && (link->path.is_tcp || link->level >= BUS_LEVEL_PULSE)) {
+        if (!is_late) {
             link_judge(link);
         }
     }

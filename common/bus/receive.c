@@ -102,7 +102,7 @@ static int hello_check(const struct bus *self, const struct bus_hello *hello)
         !uuid_equal(&self->cluster, &hello->cluster)) {
         return ERR_WRONG_CLUSTER;
     }
-    return bus_hello_level(hello) < self->level_min ? ERR_VERSION : 0;
+    return hello->level < BUS_LEVEL_MIN || hello->level < self->level_min ? ERR_VERSION : 0;
 }
 
 static void receive_answer(struct bus *self, struct bus_incoming *in, enum bus_kind kind,

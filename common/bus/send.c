@@ -121,7 +121,7 @@ static int send_direct(const struct bus_path *path, const struct bus_head *head,
                        const struct slice *body)
 {
     struct span bytes = body != NULL ? body->bytes : span_make(NULL, 0);
-    bool is_split = path->splits_meta && meta.size > BUS_PIECE_BYTES;
+    bool is_split = path->is_tcp && meta.size > BUS_PIECE_BYTES;
     bool is_inline = bytes.size <= (is_split ? 0 : BUS_INLINE_MAX);
 
     loop_socket_used(path->watch);

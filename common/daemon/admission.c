@@ -89,12 +89,10 @@ static int ask_host(const struct invitation *invitation, size_t place,
     LOCAL_BUF(question);
     LOCAL_BUF(text);
     LOCAL_MESSAGE(Railgun__ClusterJoinOk, answer);
-    bool has_machine = identity->self.machine[0] != '\0';
     cluster_node_write(&identity->self, &part);
     VIEW_WRITE(&question, cluster_join,
                WITH(secret, span_make(invitation->secret, CLUSTER_KEY_SIZE)),
-               WITH(node, buf_span(&part)), WITH(level, has_machine ? 0 : CLUSTER_LEVEL_NEWEST),
-               .level_with_machine = has_machine ? CLUSTER_LEVEL_NEWEST : 0);
+               WITH(node, buf_span(&part)), WITH(level, CLUSTER_LEVEL_NEWEST));
     int error = ERR_TIMEOUT;
     for (int i = 0; i < TRIES && error == ERR_TIMEOUT; i++) {
         error = join_ask(host, invitation->ports[place], invitation->public_key,
@@ -105,7 +103,6 @@ static int ask_host(const struct invitation *invitation, size_t place,
     }
     if (error == 0 && answer->error != 0) {
         error = err_find((int) answer->error) != NULL ? -(int) answer->error : ERR_INTERNAL;
-        error = error == ERR_VERSION && has_machine ? ERR_UNSUPPORTED : error;
     } else if (error == 0 && (answer->self == NULL || answer->contact == NULL ||
                               cluster_node_from(answer->self, &identity->self) != 0 ||
                               cluster_node_from(answer->contact, &identity->contact) != 0 ||
@@ -206,13 +203,9 @@ int admission_key(const char *data_dir, uint8_t ret_public[CLUSTER_KEY_SIZE])
 
 const char *admission_reason(int error)
 {
-    if (error == ERR_UNSUPPORTED) {
-        return "a node with cluster.machine needs level 5: give all nodes the same version, and "
-               "run `adminctl cluster upgrade`";
-    }
     return error == ERR_QUOTA
                ? "the cluster has as many nodes as it can: remove those that are gone "
-                 "with `adminctl node remove N`. For more than 15: `adminctl cluster upgrade`"
+                 "with `adminctl node remove N`"
                : err_reason(error);
 }
 

@@ -136,8 +136,9 @@ static int daemon_read_conf(const struct daemon_program *program, const struct d
         rc = conf_read_file(program->table, args->config_path, values, problem);
     }
     int environment_rc = conf_read_environment(program->table, values, problem);
-    rc = rc < 0 ? rc : environment_rc;
-    rc = rc < 0 ? rc : disk_configure(program->table, values, problem);
+    if (rc == 0) { /* a file's problems do not hide those of the other sources */
+        rc = environment_rc == 0 ? disk_configure(program->table, values, problem) : environment_rc;
+    }
     for (size_t i = 0; i < args->set_count; i++) {
         int set_rc = conf_set(program->table, args->sets[i], values, problem);
         rc = rc < 0 ? rc : set_rc;

@@ -9,8 +9,6 @@
 
 #include "common/base/buf.h"
 
-enum { ENVELOPE_LEVEL = 6 }; /* daemons that support it can open envelopes */
-
 /* Append an envelope. Makes the key if the folder has no usable one. Returns 0; ERR_STORAGE_FULL:
  * there is no key yet, and no room for it; or another error of the file. */
 int envelope_seal(const char *folder, struct span secret, struct buf *out);

@@ -2,7 +2,6 @@
  * catalogue's leader. Must be outdated before it tells anybody that it lacks a revision. */
 #include "common/daemon/freshness.h"
 
-#include "common/base/crc32c.h"
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
@@ -80,12 +79,6 @@ struct freshness {
 static uint64_t now_ms(const struct freshness *self)
 {
     return loop_now_ms(self->options.loop);
-}
-
-/* At level 2. Later, raftd sends a checksum with the changes. */
-static uint64_t table_checksum(struct span users)
-{
-    return UINT64_C(1) << 32 | crc32c_extend(0, users);
 }
 
 static bool has_revision(const struct freshness *self, uint64_t revision)
@@ -286,7 +279,7 @@ bool freshness_is_stuck(const struct freshness *self)
 
 bool freshness_lacks_users(const struct freshness *self)
 {
-    return self->is_outdated && self->needed.users != self->own.users;
+    return self->is_outdated && (self->needed.users == 0 || self->needed.users != self->own.users);
 }
 
 bool freshness_is_leased(const struct freshness *self)
@@ -441,8 +434,6 @@ void freshness_apply(struct freshness *self, struct span changes)
     }
     if (head.users_checksum != 0) {
         self->own.users = head.users_checksum;
-    } else if (head.users.count != 0) {
-        self->own.users = table_checksum(view_last_bytes(head.users));
     }
     self->moved_ms = now_ms(self);
     self->has_others = bus_next_node(self->options.bus, 0) != 0;
@@ -464,7 +455,6 @@ struct freshness *freshness_new(const struct freshness_options *options)
 {
     struct freshness *self = MEM_NEW(struct freshness);
     self->options = *options;
-    self->own.users = table_checksum(span_of(""));
     self->stale = hash64_new();
     list_init(&self->waiters);
     wheel_timer_init(&self->wait_timer, on_wait_timer, self);

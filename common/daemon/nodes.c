@@ -10,8 +10,6 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/mode.h"
 
-enum { LEVEL_MESH = 3 };
-
 static const char IDENTITY_FILE[] = "node-key";
 
 int nodes_read_identity(const char *dir, struct cluster_identity *ret_identity)
@@ -80,7 +78,7 @@ static void nodes_tell_mesh(struct bus *bus, const struct cluster_table *table)
 void nodes_learn(struct bus *bus, struct span changes)
 {
     struct cluster_mode mode = {0};
-    if (cluster_mode_learn(&mode, changes) && mode.level >= LEVEL_MESH) {
+    if (cluster_mode_learn(&mode, changes) && mode.level >= CLUSTER_LEVEL_SIX) {
         bus_set_leaves(bus, cluster_leaves(&mode.settings));
     }
     struct span last = view_last_bytes(catalog_changes_view(changes).cluster);

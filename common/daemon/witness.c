@@ -23,7 +23,6 @@ enum {
     TELL_MS = 100,
     RECORD_MS = 250,
     VERDICT_BYTES_MAX = 128,
-    LEVEL_WITH_LISTS = 3
 };
 
 static const char OWN_FILE[] = "journal/starts";
@@ -214,11 +213,6 @@ static bool is_peer(const struct witness *self, const struct bus_link *link)
     return bus_link_node(link) != 0 && strcmp(bus_link_name(link), self->options.peer) == 0;
 }
 
-static bool has_lists(const struct witness *self, const struct bus_link *link)
-{
-    return is_peer(self, link) && bus_link_level(link) >= LEVEL_WITH_LISTS;
-}
-
 static void put_list(struct buf *out, uint32_t field, const struct starts *list)
 {
     size_t begin = pb_begin(out, field);
@@ -242,7 +236,7 @@ static void tell_all(struct witness *self, struct span lists)
     size_t cursor = 0;
     while (self->options.bus != NULL &&
            (link = bus_link_next(self->options.bus, &cursor)) != NULL) {
-        if (has_lists(self, link)) {
+        if (is_peer(self, link)) {
             tell(self, link, lists);
         }
     }
@@ -300,7 +294,7 @@ static void on_record_timer(struct wheel_timer *timer, void *ud)
 
 void witness_on_up(struct witness *self, struct bus_link *link)
 {
-    if (has_lists(self, link)) {
+    if (is_peer(self, link)) {
         greet(self, link);
     }
 }
@@ -421,7 +415,7 @@ bool witness_admits(struct witness *self, const struct bus_link *link, uint64_t 
 {
     const struct meeting *meeting = hash64_get(self->meetings, bus_link_id(link));
     if (meeting == NULL || !meeting->has_passed) {
-        return meeting == NULL && bus_link_level(link) < LEVEL_WITH_LISTS;
+        return false;
     }
     struct starts *list = starts_find(&self->seen, meeting->node, &meeting->disk);
     if (list == NULL) {
@@ -440,7 +434,7 @@ static bool has_met(const struct witness *self, uint32_t node)
 {
     WALK_EACH (const struct bus_link, link, bus_link_next, self->options.bus) {
         if (bus_link_node(link) == node && is_peer(self, link) &&
-            (!has_lists(self, link) || hash64_get(self->meetings, bus_link_id(link)) != NULL)) {
+            hash64_get(self->meetings, bus_link_id(link)) != NULL) {
             return true;
         }
     }

@@ -3,8 +3,7 @@
  * nodes.
  *
  * A session begins with all lists, before any message of Raft. So an old copy learns what it is
- * before it hears a leader or a candidate, and its peer knows before it counts a vote. A daemon of
- * level 2 has no list, and is believed.
+ * before it hears a leader or a candidate, and its peer knows before it counts a vote.
  *
  * Files: DATA_DIR/journal/starts is the own list, and DATA_DIR/journal/old-copy the verdict; they
  * describe the journal, and go with it. DATA_DIR/starts-seen has the lists of others.

@@ -5,6 +5,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/old_levels.h"
 #include "common/wire/pb.h"
 
 static int skipped_read(struct view_list ranges, struct cluster_skipped *self)
@@ -74,7 +75,7 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
     int error = catalog_mode_view_read(message, &given);
     struct catalog_set_back_view loss = catalog_set_back_view(given.set_back);
     struct cluster_mode mode = {
-        .level = given.has_level ? given.level : CLUSTER_LEVEL_OLDEST,
+        .level = given.has_level ? given.level : OLD_LEVEL_FIRST,
         .is_on_hold = given.on_hold,
         .hold_cause = given.hold_cause <= HOLD_REPLACED ? given.hold_cause : HOLD_RECOVERY,
         .hold_since_us = given.hold_since_us,
@@ -84,7 +85,7 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
         .recoveries = given.recoveries,
         .generation = given.generation,
         .began_at = given.began_at};
-    if (error != 0 || mode.level < CLUSTER_LEVEL_OLDEST || mode.level > CLUSTER_LEVEL_NEWEST ||
+    if (error != 0 || mode.level < OLD_LEVEL_FIRST || mode.level > CLUSTER_LEVEL_NEWEST ||
         cluster_settings_change(&mode.settings, given.settings) != NULL ||
         skipped_read(given.skipped_log_groups, &mode.log_groups) != 0 ||
         skipped_read(given.skipped_group_ids, &mode.group_ids) != 0) {
@@ -134,7 +135,7 @@ bool cluster_mode_learn(struct cluster_mode *self, struct span changes)
 {
     struct catalog_changes_view given = catalog_changes_view(changes);
     struct span message = view_last_bytes(given.mode);
-    /* The snapshot of an older raftd has no mode. */
+    /* A snapshot without a mode has the first level. */
     return (message.size != 0 || given.reset) && cluster_mode_read(message, self) == 0;
 }
 

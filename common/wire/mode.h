@@ -52,7 +52,7 @@ enum {
 struct cluster_settings {
     uint32_t repair_after_ms; /* read it with cluster_repair_after_ms */
     uint32_t leaves;          /* read it with cluster_leaves */
-    uint64_t copy_rate;       /* read it with cluster_copy_rate; 0 below CLUSTER_LEVEL_FIVE */
+    uint64_t copy_rate;       /* read it with cluster_copy_rate */
     bool is_balance_off;
 };
 
@@ -109,7 +109,7 @@ static inline uint64_t cluster_copy_rate(const struct cluster_settings *self)
 /* In a large cluster, daemons connect only to the nodes that they need, not to all. */
 static inline bool cluster_is_large(const struct cluster_mode *self, size_t node_count)
 {
-    return self->level >= CLUSTER_LEVEL_PLAN && node_count > cluster_leaves(&self->settings) + 1;
+    return node_count > cluster_leaves(&self->settings) + 1;
 }
 /* Take the settings that are present in a ClusterSettings. Returns NULL; or a text for people that
  * says which value is not allowed, and then changes nothing. */

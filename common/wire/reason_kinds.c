@@ -10,6 +10,10 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
                                   "voters that are down, and check the network between "
                                   "them; if most are lost for good: adminctl cluster recover"},
     [REASON_RECOVERY_OPEN] = {"recovery_open", false, "run adminctl cluster recover again"},
+    [REASON_OLD_LEVEL] = {"old_level", true,
+                          "if nodes of version 0.5.0 run: adminctl cluster upgrade. Otherwise "
+                          "start a majority of the nodes with this version, and with room on "
+                          "their disks: they raise the level by themselves"},
     [REASON_NODE_DOWN] = {"node_down", false,
                           "start it, and check the network; if it is lost for good: adminctl node "
                           "remove #"},
@@ -135,6 +139,4 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_REPLICA_BEHIND] = {"replica_behind", true,
                                "wait, and stop no other node meanwhile; adminctl stream info shows "
                                "the progress"},
-    [REASON_OLD_LEVEL] = {"old_level", false,
-                          "adminctl cluster upgrade; afterwards you cannot go back to 0.1.0"},
 };

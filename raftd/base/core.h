@@ -18,6 +18,8 @@ struct raftd {
     struct catalog_release release;
     struct watch *watch;
     struct asks *asks;
+    uint64_t proposed_index;        /* of the command that was proposed last */
+    struct wheel_timer level_timer; /* runs while the level is old */
     struct barrier *barrier;
     struct steady *steady;
     bool has_replayed_deletion; /* at the start, before the clock was open */

@@ -7,6 +7,7 @@
 #include "common/run/log.h"
 #include "common/store/steady.h"
 #include "raftd/base/core.h"
+#include "raftd/base/level.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/to_leader.h"
 
@@ -164,8 +165,10 @@ int raftd_try_steps(struct raftd *self, struct span message, struct catalog_step
     return catalog_try_steps(self->parts.catalog, message, ret_steps);
 }
 
-static int raftd_log(struct raftd *self, Railgun__CatalogCommand *command, uint64_t *ret_index)
+/* A level_append_fn that also sets the command's times. */
+static int raftd_append(void *ud, Railgun__CatalogCommand *command)
 {
+    struct raftd *self = ud;
     command->has_now_us = 1;
     command->now_us = timesource_real_us(self->parts.time);
     if (!command->has_steady_us) {
@@ -174,22 +177,22 @@ static int raftd_log(struct raftd *self, Railgun__CatalogCommand *command, uint6
     }
     LOCAL_BUF(packed);
     scan_pack(&packed, &command->base);
-    /* A raftd stops for good at a command that it cannot read. Earlier releases read commands with
-     * the limits for strangers. */
-    bool has_older = catalog_level(self->parts.catalog) < CLUSTER_LEVEL_FIVE;
-    int error =
-        scan_check(buf_span(&packed), command->base.descriptor, has_older ? NULL : &scan_own);
+    /* A raftd stops for good at a command that it cannot read. */
+    int error = scan_check(buf_span(&packed), command->base.descriptor, &scan_own);
     if (error != 0) {
         return error == ERR_TOO_LARGE ? error : ERR_BAD_REQUEST;
     }
-    return catalog_log_propose(self->parts.log, buf_span(&packed), ret_index);
+    return catalog_log_propose(self->parts.log, buf_span(&packed), &self->proposed_index);
+}
+
+static int raftd_log(struct raftd *self, Railgun__CatalogCommand *command)
+{
+    return level_raise_and_append(self->parts.catalog, command, raftd_append, self);
 }
 
 int raftd_propose_own(struct raftd *self, Railgun__CatalogCommand *command)
 {
-    uint64_t index;
-    int error =
-        self->is_draining || self->is_failed ? ERR_GOING_AWAY : raftd_log(self, command, &index);
+    int error = self->is_draining || self->is_failed ? ERR_GOING_AWAY : raftd_log(self, command);
     if (error != 0 && error != ERR_GOING_AWAY) {
         log_warn("a command of the catalogue waits", "error=%s action=\"tried again\"",
                  err_name(error));
@@ -200,10 +203,9 @@ int raftd_propose_own(struct raftd *self, Railgun__CatalogCommand *command)
 bool raftd_propose(struct raftd *self, Railgun__CatalogCommand *command, uint64_t ticket,
                    struct span key)
 {
-    uint64_t index = 0;
-    int error = asks_is_full(self->asks) ? ERR_OVERLOADED : raftd_log(self, command, &index);
+    int error = asks_is_full(self->asks) ? ERR_OVERLOADED : raftd_log(self, command);
     if (error == 0) {
-        asks_add(self->asks, index, ticket, key);
+        asks_add(self->asks, self->proposed_index, ticket, key);
         return true;
     }
     if (error == ERR_NOT_LEADER) {

@@ -57,7 +57,8 @@ bool raftd_propose(struct raftd *self, Railgun__CatalogCommand *command, uint64_
 bool raftd_log_takes(const struct raftd *self, size_t bytes);
 /* catalog_try_steps for this raftd's catalogue. */
 int raftd_try_steps(struct raftd *self, struct span message, struct catalog_steps *ret_steps);
-/* Propose a command without a request. An error is logged, and nothing else happens. */
+/* Propose a command without a request. An error is logged, and nothing else happens. If `command`
+ * is NULL, propose only the raise of an old level (level.h). */
 int raftd_propose_own(struct raftd *self, Railgun__CatalogCommand *command);
 
 /* Is this node the leader of the catalogue? */

@@ -1,6 +1,7 @@
 /* catalog: the tables and the commands. Owns all objects. Must never read a clock, a random number
  * or a setting: commands contain all of these, so that all replicas do the same. */
 #include "raftd/catalog/origins.h"
+#include "common/wire/old_levels.h"
 #include "raftd/catalog/private.h"
 
 #include "common/base/causes.h"
@@ -24,7 +25,7 @@ struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
     self->index = index_new();
     self->rosters.by_key = hash_new();
     self->users = users_new();
-    self->mode.level = CLUSTER_LEVEL_OLDEST;
+    self->mode.level = OLD_LEVEL_FIRST;
     self->next_log_group = CATALOG_LOG_GROUP_FIRST;
     self->next_group_id = CATALOG_GROUP_ID_FIRST;
     railgun__catalog_numbers__init(&self->lost);
@@ -202,7 +203,8 @@ static void catalog_decide_exchange(const struct catalog *self,
 static bool fits_quota(const struct catalog *self, const struct ensure_request *request,
                        enum catalog_resource resource, uint64_t added)
 {
-    bool is_free = request->has_origin && self->mode.level >= CLUSTER_LEVEL_REPAIR;
+    bool is_free =
+        request->has_origin && !old_rule_holds(OLD_RESTORES_NEED_QUOTA, self->mode.level);
     return is_free || catalog_fits_quota(self, request->namespace_, resource, added);
 }
 
@@ -261,11 +263,11 @@ const char *catalog_subjects_problem(const struct catalog *self, struct span nam
                : NULL;
 }
 
-/* If so, they are not checked again. */
+/* Does the change leave the subjects as they are? Then they are not checked again. */
 static bool keeps_subjects(const struct catalog *self, const struct spec *current,
                            const struct spec *next)
 {
-    return self->mode.level >= CLUSTER_LEVEL_FIVE && current != NULL &&
+    return !old_rule_holds(OLD_SUBJECTS_ALWAYS_CHECKED, self->mode.level) && current != NULL &&
            !spec_field_differs(current, next, SPEC_STREAM_SUBJECTS);
 }
 
@@ -280,7 +282,7 @@ void catalog_decide_by_version(const struct catalog *self, const struct ensure_r
         catalog_stream_of(self, request->namespace_, request->name);
     if (request->kind == SPEC_STREAM) {
         struct ensure_request copy = *request;
-        copy.may_change_replicas = self->mode.level >= CLUSTER_LEVEL_PLAN;
+        copy.may_change_replicas = !old_rule_holds(OLD_REPLICAS_ARE_FIXED, self->mode.level);
         copy.may_change_dedup = self->mode.level >= CLUSTER_LEVEL_SEVEN;
         const struct spec *current = stream != NULL ? &stream->spec : NULL;
         spec_gateway_decide(self->mode.level, &copy, current, current,

@@ -241,7 +241,7 @@ int catalog_restore_roster(struct catalog *self, struct span message);
 int catalog_restore_state(struct catalog *self, struct span message);
 /* Append the CatalogState to save. */
 void catalog_pack_state(const struct catalog *self, struct buf *out);
-/* At level 3, the state has no users: they are saved as fields of CatalogChanges. Restore these in
+/* The state has no users: they are saved as fields of CatalogChanges. Restore these in
  * their order, before the state. */
 int catalog_restore_users(struct catalog *self, struct span changes);
 

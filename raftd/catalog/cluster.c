@@ -8,6 +8,7 @@
 #include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/old_levels.h"
 
 enum { NAMED_MAX = 3 }; /* streams that need a node */
 
@@ -63,23 +64,12 @@ static bool can_spare(const struct catalog *self, const struct catalog_stream *s
 bool catalog_needs_node(const struct catalog *self, uint32_t node, struct buf *reason)
 {
     const struct cluster_table *nodes = self->nodes; /* NULL: it has never been in a cluster */
-    unsigned others = 0;
     uint64_t count = 0;
     if (nodes != NULL && cluster_table_find(nodes, node) == NULL) {
         return false;
     }
-    for (size_t i = 0; nodes != NULL && i < nodes->node_count; i++) {
-        others += nodes->nodes[i].node != node && !uuid_is_nil(&nodes->nodes[i].disk);
-    }
     if (nodes == NULL || nodes->node_count == 1) {
         buf_printf(reason, "node %" PRIu32 " has to stay: it is the only node", node);
-        return true;
-    }
-    if (node == CLUSTER_FOUNDER && others < CATALOG_REPLICAS_USUAL &&
-        self->mode.level == CLUSTER_LEVEL_OLDEST) {
-        buf_append_text(reason,
-                        "until `adminctl cluster upgrade`, node 1 has to stay while there "
-                        "are fewer than three other nodes: new streams are then stored on it");
         return true;
     }
     WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self) {
@@ -243,7 +233,7 @@ static int remove_node(struct cluster_table *table, uint32_t number, uint32_t le
         return ERR_NOT_FOUND;
     }
     *node = table->nodes[--table->node_count];
-    if (level == CLUSTER_LEVEL_OLDEST) { /* an older release stores no mesh numbers */
+    if (old_rule_holds(OLD_MESH_NUMBERS_MOVE, level)) {
         node->mesh = (uint32_t) (node - table->nodes);
     }
     return 0;

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/wire/old_levels.h"
 #include "raftd/spec/mirror.h"
 
 /* Within 30 days, moving a dead letter again makes no second copy. */
@@ -21,7 +22,7 @@ static struct span dlq_name(const struct spec *spec)
  * record can go round by itself. */
 static bool may_chain(const struct catalog *self, const struct spec *group)
 {
-    return self->mode.level >= CLUSTER_LEVEL_FIVE &&
+    return !old_rule_holds(OLD_DEAD_LETTERS_NEVER_CHAIN, self->mode.level) &&
            kafka_is_share_group(span_of(spec_text(group, SPEC_GROUP_GATEWAY))) &&
            group->numbers[SPEC_GROUP_DLQ_MAX_AGE] == 0 &&
            group->numbers[SPEC_GROUP_DLQ_MAX_DISTANCE] == 0;
@@ -161,7 +162,7 @@ static void create(struct catalog *self, const struct ensure_request *request,
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_MODE, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_WINDOW, DEAD_WINDOW_MS);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_SHRINK_WHEN_FULL, 1);
-    if (self->mode.level >= CLUSTER_LEVEL_FIVE) {
+    if (!old_rule_holds(OLD_DEAD_STREAMS_LACK_TOPIC, self->mode.level)) {
         note_topic(stream, group);
     }
     spec_fill(&stream->spec);

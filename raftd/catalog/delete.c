@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/wire/message.h"
 #include "common/wire/mirror.h"
+#include "common/wire/old_levels.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/queues.h"
 
@@ -377,8 +378,8 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     bool has_id = catalog_read_id(what->has_stream_id, what->stream_id, &id);
     struct catalog_stream *deleted = NULL;
     struct span namespace_ = span_of(message->namespace_);
-    bool renames = self->mode.level >= CLUSTER_LEVEL_FIVE && what->new_name != NULL &&
-                   strcmp(what->new_name, what->name) != 0;
+    bool renames = !old_rule_holds(OLD_UNDELETE_KEEPS_NAME, self->mode.level) &&
+                   what->new_name != NULL && strcmp(what->new_name, what->name) != 0;
     struct catalog_stream *living =
         catalog_stream_of(self, namespace_, span_of(renames ? what->new_name : what->name));
     outcome->error = catalog_choose_deleted(self, message->namespace_, what->name,

@@ -270,9 +270,8 @@ int catalog_log_create(const struct journal_options *options, struct span hard)
 {
     struct journal *journal = NULL;
     int error = journal_open(options, NULL, NULL, &journal);
-    error = error != 0
-                ? error
-                : journal_raise_version(journal, cluster_journal_version(CLUSTER_LEVEL_REPAIR));
+    error = error != 0 ? error
+                       : journal_raise_version(journal, cluster_journal_version(CLUSTER_LEVEL_SIX));
     error = error != 0 ? error : catalog_log_write_hard(journal, hard);
     journal_close(&journal);
     return error;

@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/hold.h"
+#include "common/wire/old_levels.h"
 #include "common/wire/scan.h"
 
 const struct cluster_mode *catalog_mode(const struct catalog *self)
@@ -44,9 +45,9 @@ int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *m
     }
     if (message->settings != NULL) {
         LOCAL_BUF(settings);
-        /* An older leader passes on what it does not know. All nodes must ignore that alike. */
         Railgun__ClusterSettings known = *message->settings;
-        known.has_copy_rate = known.has_copy_rate && self->mode.level >= CLUSTER_LEVEL_FIVE;
+        known.has_copy_rate =
+            known.has_copy_rate && !old_rule_holds(OLD_NO_COPY_RATE, self->mode.level);
         scan_pack(&settings, &known.base);
         /* the values were checked before the command was proposed */
         (void) cluster_settings_change(&self->mode.settings, buf_span(&settings));

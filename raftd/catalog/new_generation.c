@@ -149,7 +149,7 @@ void catalog_begin_generation(struct catalog *self, const struct catalog_loss *l
     skip(&mode->log_groups, &self->next_log_group, loss->known.log_group);
     skip(&mode->group_ids, &self->next_group_id, loss->known.group_id);
     self->applied = max_u64(self->applied, loss->known.revision) + CATALOG_GENERATION_MARGIN;
-    mode->level = (uint32_t) max_u64(mode->level, CLUSTER_LEVEL_REPAIR);
+    mode->level = (uint32_t) max_u64(mode->level, CLUSTER_LEVEL_SIX);
     cluster_hold_begin(mode, HOLD_RECOVERY, 0);
     mode->recoveries++;
     mode->generation = loss->generation;

@@ -4,11 +4,12 @@
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
+#include "common/wire/old_levels.h"
 #include "raftd/spec/queues.h"
 
 void catalog_stamp(const struct catalog *self, uint64_t *changed_at)
 {
-    if (self->undo == NULL && self->mode.level >= CLUSTER_LEVEL_QUEUES) {
+    if (self->undo == NULL && !old_rule_holds(OLD_NO_CHANGE_STAMPS, self->mode.level)) {
         *changed_at = self->applied + 1;
     }
 }

@@ -33,7 +33,7 @@ void catalog_release_cancel(struct catalog_release *self)
 void catalog_release_turn(struct catalog_release *self, const struct recovery *parts,
                           uint64_t now_ms)
 {
-    if (now_ms < self->next_ms || catalog_level(parts->catalog) == CLUSTER_LEVEL_OLDEST) {
+    if (now_ms < self->next_ms || catalog_level(parts->catalog) < CLUSTER_LEVEL_SIX) {
         return;
     }
     struct journal *journal = catalog_log_journal(parts->log);

@@ -1,6 +1,6 @@
 /* catalog_release: keeps raftd's journal small. When its older files are larger than the catalogue,
  * the catalogue is written to DATA_DIR/catalogue-copy, and these files are released. The database
- * does not count for this: it may be lost. Only at level 3. @thread loop */
+ * does not count for this: it may be lost. @thread loop */
 #ifndef RAFTD_CATALOG_RELEASE_H
 #define RAFTD_CATALOG_RELEASE_H
 

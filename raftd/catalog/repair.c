@@ -13,6 +13,7 @@
 #include "common/base/name.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/message.h"
+#include "common/wire/old_levels.h"
 #include "common/wire/store_wishes.h"
 #include "raftd/catalog/origins.h"
 #include "raftd/catalog/private.h"
@@ -238,7 +239,9 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
     if (outcome->error != 0) {
         return;
     }
-    next.repair.lost_from = catalog_level(self) >= CLUSTER_LEVEL_FOUR ? next.repair.lost_from : 0;
+    if (old_rule_holds(OLD_REPAIRS_LACK_LOST_FROM, self->mode.level)) {
+        next.repair.lost_from = 0;
+    }
     next.members[0] = next.wanted.items[0];
     next.incarnation = next.members[0].incarnation;
     next.report = next.repair.term << 32; /* reports of lost leaders are old now */

@@ -118,13 +118,25 @@ static int take(const char *data_dir, const struct journal_options *journal, str
     (void) snprintf(dir, sizeof(dir), "%s/journal", data_dir);
     options.dir = dir;
     int error = replace_remove_folder(data_dir, "journal");
-    error = error != 0 ? error : replace_remove_folder(data_dir, "db");
+    if (error != 0) {
+        return error;
+    }
+    error = replace_remove_folder(data_dir, "db");
     if (error == 0 && catalog_copy_view(copy).begins) {
         error = catalog_log_create(&options, catalog_copy_view(copy).log);
     }
-    error = error != 0 ? error : replace_write_awaited(data_dir, 0);
-    error = error != 0 ? error : small_file_save(data_dir, REPLACE_COPY_FILE, copy);
-    return error != 0 ? error : put_file(data_dir, NEXT_FILE, (struct span){0});
+    if (error != 0) {
+        return error;
+    }
+    error = replace_write_awaited(data_dir, 0);
+    if (error != 0) {
+        return error;
+    }
+    error = small_file_save(data_dir, REPLACE_COPY_FILE, copy);
+    if (error != 0) {
+        return error;
+    }
+    return put_file(data_dir, NEXT_FILE, (struct span){0});
 }
 
 int replace_finish(const char *data_dir, const struct journal_options *journal)

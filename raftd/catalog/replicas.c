@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/incarnation.h"
+#include "common/wire/old_levels.h"
 
 enum { FIRST_INCARNATION = 1 };
 
@@ -158,7 +159,8 @@ static int place(const struct catalog *self, struct catalog_stream *stream,
             find(next.members, next.member_count, replica->node, replica->incarnation) != NULL;
     }
     /* An only replica that moves still gets the others that are due. */
-    bool still_grows = count == 1 && self->mode.level >= CLUSTER_LEVEL_FIVE &&
+    bool still_grows = count == 1 &&
+                       !old_rule_holds(OLD_MOVED_SINGLES_STAY_SINGLE, self->mode.level) &&
                        catalog_stream_replicas_due(stream) > 1;
     stream->grows = stream->grows || (still_grows && stream->placement == NULL);
     if (stream->placement == NULL) {

@@ -159,7 +159,7 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
     if (error == 0) {
         error = cluster_mode_read(bytes_of(message->mode), &self->mode);
     }
-    if (error == 0 && message->users.len != 0) { /* at level 3, they were restored before */
+    if (error == 0 && message->users.len != 0) { /* only a state of level 2 has them */
         error = users_set(self->users, bytes_of(message->users));
     }
     if (error == 0 && message->cluster != NULL) {
@@ -211,12 +211,7 @@ void catalog_pack_state(const struct catalog *self, struct buf *out)
         cluster_table_write(self->nodes, true, &nodes);
         pb_append_bytes(out, CATALOG_STATE__CLUSTER, buf_span(&nodes));
     }
-    if (self->mode.level == CLUSTER_LEVEL_OLDEST && users_size(self->users) != 0) {
-        pb_append_bytes(out, CATALOG_STATE__USERS, users_bytes(self->users));
-    }
-    if (self->mode.level > CLUSTER_LEVEL_OLDEST) {
-        size_t mode = pb_begin(out, CATALOG_STATE__MODE);
-        cluster_mode_write(&self->mode, out);
-        pb_end(out, mode);
-    }
+    size_t mode = pb_begin(out, CATALOG_STATE__MODE);
+    cluster_mode_write(&self->mode, out);
+    pb_end(out, mode);
 }

@@ -19,10 +19,9 @@ enum catalog_store_table {
     STORE_STREAMS,   /* key -> CatalogStream */
     STORE_GROUPS,    /* key -> CatalogGroup */
     STORE_EXCHANGES, /* key -> CatalogExchange */
-    /* key -> CatalogEndpoint. At level 3 also "/users/N" -> CatalogChanges: the first has all
-     * users, the others have later changes. With a table of their own, each upgrade would rebuild
-     * the database; and version 0.1.0 aborts at a second row beside the state. At level 4
-     * also "/roster/KEY" -> CatalogRoster. */
+    /* key -> CatalogEndpoint. Also "/roster/KEY" -> CatalogRoster, and "/users/N" ->
+     * CatalogChanges: the first row has all users, the others have later changes. With tables of
+     * their own, an upgrade would have to rebuild the database. */
     STORE_ENDPOINTS,
     STORE_STATE, /* "state" -> CatalogState, with the applied index */
     STORE_TABLE_COUNT
@@ -342,7 +341,7 @@ static int catalog_store_save_users(struct catalog_store *self, const struct cat
     const struct users *users = catalog_users(catalog);
     struct bdb_table *table = self->tables[STORE_ENDPOINTS];
     struct buf *row = &self->user_changes;
-    bool has_rows = catalog_level(catalog) > CLUSTER_LEVEL_OLDEST && users_size(users) != 0;
+    bool has_rows = users_size(users) != 0;
     int error = 0;
     if (!has_rows || self->user_rows == 0 || self->users_are_replaced ||
         self->user_bytes + row->size > 2 * users_size(users) + STORE_USERS_SLACK) {

@@ -98,13 +98,10 @@ static void watch_snapshot_add(void *ud, uint32_t field, struct span object)
     pb_append_bytes(watch_snapshot_part(ud), field, object);
 }
 
-/* At level 2, daemons compute a checksum from the whole table, which they get with each change. */
 static void watch_put_users_checksum(const struct watch *self, struct buf *out)
 {
-    if (catalog_level(self->catalog) > CLUSTER_LEVEL_OLDEST) {
-        pb_append_varint(out, CATALOG_CHANGES__USERS_CHECKSUM,
-                         users_checksum(catalog_users(self->catalog)));
-    }
+    pb_append_varint(out, CATALOG_CHANGES__USERS_CHECKSUM,
+                     users_checksum(catalog_users(self->catalog)));
 }
 
 static struct watch_snapshot *watch_snapshot_make(struct watch *self)
@@ -204,7 +201,7 @@ void watch_put(struct watch *self, const struct catalog_change *change)
         watch_put_users_checksum(self, &to->content);
         break;
     case CATALOG_USERS_CHANGED:
-        if (change->user_change.size != 0 && catalog_level(self->catalog) > CLUSTER_LEVEL_OLDEST) {
+        if (change->user_change.size != 0) {
             pb_append_bytes(&to->content, CATALOG_CHANGES__USER_CHANGES, change->user_change);
         } else {
             pb_append_bytes(&to->content, CATALOG_CHANGES__USERS,

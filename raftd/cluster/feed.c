@@ -40,7 +40,7 @@ static bool is_member(const struct feed *self, const struct waiter *waiter)
     const struct cluster_table *nodes = catalog_nodes(catalog);
     struct raft_members members;
     (void) replica_members(raftd_replica(self->raftd), &members); /* committed or not */
-    return nodes == NULL || !voters_leave_others_out(nodes, catalog_level(catalog)) ||
+    return nodes == NULL || !voters_leave_others_out(nodes) ||
            raft_members_find(&members, waiter->id) != NULL;
 }
 

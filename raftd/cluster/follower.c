@@ -260,8 +260,6 @@ static bool must_ask(const struct follower *self)
     struct raft_members members;
     (void) replica_members(replica, &members); /* committed or not */
     return catalog_log_id(self->log).node != 0 && !replica_is_elected(replica) && !has_left(self) &&
-           (revision(self) == 0 ||
-            catalog_level(raftd_catalog(self->raftd)) >= CLUSTER_LEVEL_PLAN) &&
            (now_ms(self) >= self->heard_ms + UNHEARD_MS ||
             raft_members_find(&members, catalog_log_id(self->log)) == NULL);
 }
@@ -277,7 +275,7 @@ static void ask(struct follower *self)
     }
     self->is_due = false;
     struct bus_link *link = must_ask(self) ? choose(self) : NULL;
-    if (link == NULL || bus_link_level(link) < CLUSTER_LEVEL_PLAN) {
+    if (link == NULL) {
         return;
     }
     self->source = bus_link_node(link);

@@ -4,6 +4,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/bus/join.h"
 #include "common/bus/keys.h"
 #include "common/raft/members.h"
@@ -15,7 +16,6 @@
 #include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
-#include "raftd/base/level_need.h"
 #include "raftd/join/hosts.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/join/secret.h"
@@ -26,9 +26,6 @@ enum {
     JOINING_OPEN_MAX = 64, /* questions and invitations under way */
     JOINING_LOOK_MS_MAX = 60000,
     JOINING_SECRET_US = 60 * 1000000,
-    /* At level 2, all nodes are in raftd's group. One place there stays free: a node that comes
-     * back as a new member needs it until its old member is removed. */
-    JOINING_NODES_MAX = RAFT_MEMBERS_MAX - 1,
 };
 
 /* A question or an invitation without an answer yet. */
@@ -196,12 +193,10 @@ static int admit_secret(struct joining *self, uint64_t *ret_token)
     return raftd_propose_own(self->raftd, RAFTD_COMMAND(.cluster = &change));
 }
 
+/* The highest level that the new node supports. Release 0.5.0 has a second field for it. */
 static uint32_t level_of(const Railgun__ClusterJoin *join)
 {
-    if (join->has_level_with_machine) {
-        return join->level_with_machine;
-    }
-    return join->has_level ? join->level : CLUSTER_LEVEL_OLDEST;
+    return join->has_level_with_machine ? join->level_with_machine : join->level;
 }
 
 /* Wrong, expired and revoked tokens get the same answer. */
@@ -219,21 +214,16 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
                        !cluster_machine_is_valid(node.machine))) {
         error = ERR_BAD_REQUEST;
     }
-    if (error == 0 && level_of(join) < catalog_level(raftd_catalog(self->raftd))) {
+    if (error == 0 &&
+        level_of(join) < max_u64(catalog_level(raftd_catalog(self->raftd)), CLUSTER_LEVEL_SIX)) {
         error = ERR_VERSION;
     }
     if (error == 0 && self->opening_count == JOINING_OPEN_MAX) {
         error = ERR_OVERLOADED;
     }
     if (error == 0 && catalog_find_key(raftd_catalog(self->raftd), node.public_key) == NULL &&
-        table_of(self)->node_count >=
-            (catalog_level(raftd_catalog(self->raftd)) < CLUSTER_LEVEL_PLAN ? JOINING_NODES_MAX
-                                                                            : CLUSTER_NODES_MAX)) {
+        table_of(self)->node_count >= CLUSTER_NODES_MAX) {
         error = ERR_QUOTA;
-    }
-    if (error == 0 && node.machine[0] != '\0') {
-        LOCAL_BUF(detail); /* the answer has no room for it */
-        error = level_need(self->raftd, CLUSTER_LEVEL_FIVE, "cluster.machine", &detail);
     }
     if (error == 0 && token == 0) {
         error = admit_secret(self, &token);

@@ -1,6 +1,5 @@
 /* membership: see the header. The first join token opens the cluster. Only then does this node get
- * a key, listen for other nodes, and store things in the catalogue that earlier releases cannot
- * read. */
+ * a key, and listen for other nodes. */
 #include "raftd/cluster/membership.h"
 
 #include "common/base/clock.h"
@@ -15,6 +14,7 @@
 #include "common/wire/machines.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "raftd/base/level.h"
 #include "raftd/join/enter.h"
 #include "raftd/join/finder.h"
 #include "raftd/join/hosts.h"
@@ -165,12 +165,8 @@ static void identity_name_machine(struct membership *self, const struct cluster_
                      self->options.machine);
         }
         self->has_warned = true;
-    } else if (is_given && catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_FIVE) {
+    } else if (is_given) {
         name = self->options.machine;
-    } else if (is_given && known != NULL && self->known_count > 1 && !self->has_warned) {
-        self->has_warned = true;
-        log_warn("cluster.machine has no effect below level 5",
-                 "machine=%s remedy=\"adminctl cluster upgrade\"", self->options.machine);
     }
     /* the configuration allows no longer text */
     (void) snprintf(self->identity.self.machine, CLUSTER_MACHINE_SIZE, "%s", name);
@@ -184,21 +180,16 @@ void membership_announce(struct membership *self)
     if (quorum_old_copy(raftd_quorum(raftd)) != WITNESS_SOUND) {
         return; /* its incarnation has ended */
     }
+    if (level_is_old(catalog_of(self)) && !raftd_leads(raftd)) {
+        return; /* older nodes may still apply the log, and would drop some of the fields */
+    }
     node->incarnation = raftd_incarnation(raftd);
     /* the configuration allows no longer text */
-    (void) snprintf(node->zone, sizeof(node->zone), "%s",
-                    catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_PLAN ? self->options.zone
-                                                                          : "");
-    if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_PLAN) {
-        memcpy(node->nats, self->nats, sizeof(node->nats));
-        memcpy(node->kafka, self->kafka, sizeof(node->kafka));
-    }
-    if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_FIVE) {
-        memcpy(node->nats_websocket, self->websocket, sizeof(node->nats_websocket));
-    }
-    if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_QUEUES) {
-        memcpy(node->amqp, self->amqp, sizeof(node->amqp));
-    }
+    (void) snprintf(node->zone, sizeof(node->zone), "%s", self->options.zone);
+    memcpy(node->nats, self->nats, sizeof(node->nats));
+    memcpy(node->kafka, self->kafka, sizeof(node->kafka));
+    memcpy(node->nats_websocket, self->websocket, sizeof(node->nats_websocket));
+    memcpy(node->amqp, self->amqp, sizeof(node->amqp));
     const struct cluster_node *known = cluster_table_find(table, node->node);
     identity_name_machine(self, known);
     uint64_t drained = known != NULL ? known->drained : 0;

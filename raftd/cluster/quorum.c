@@ -9,6 +9,7 @@
 #include "common/raft/message.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "raftd/base/level.h"
 #include "raftd/cluster/voters.h"
 #include "raftd/cluster/contacts.h"
 #include "raftd/cluster/feed.h"
@@ -180,7 +181,7 @@ static void quorum_look_at_members(struct quorum *self, const struct cluster_tab
         return;
     }
     leader_set(self->leader, 0, true); /* this is also needed after a failed hand-over */
-    if (!replica_members(replica, &now)) {
+    if (level_is_old(raftd_catalog(self->raftd)) || !replica_members(replica, &now)) {
         return;
     }
     const struct cluster_mode *mode = catalog_mode(raftd_catalog(self->raftd));
@@ -194,7 +195,7 @@ static void quorum_look_at_members(struct quorum *self, const struct cluster_tab
         states[i] = voters_see(&self->away, node, bits_has(&up, node), loop_now_ms(self->loop));
     }
     bits_release(&up);
-    voters_choose(nodes, mode->level, &now, states, &target);
+    voters_choose(nodes, &now, states, &target);
     const struct raft_member *member = raft_members_find(&target, own);
     if (quorum_is_drained(self, own.node)) {
         (void) quorum_hand_over_to(self, &now, false); /* if this fails, it is tried again */

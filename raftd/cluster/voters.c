@@ -2,7 +2,6 @@
 #include "raftd/cluster/voters.h"
 
 #include "common/wire/machines.h"
-#include "common/wire/mode.h"
 
 /* A learner that has a priority keeps its log when it restarts (catalog/log.h), because the group
  * may rely on it as a voter. So a node gets its priority before it becomes a voter, and loses it
@@ -76,9 +75,9 @@ enum voters_state voters_see(struct voters_away *self, uint32_t node, bool is_up
     return now_ms >= self->since_ms[at] + self->lost_after_ms ? VOTERS_LOST : VOTERS_DOWN;
 }
 
-bool voters_leave_others_out(const struct cluster_table *nodes, uint32_t level)
+bool voters_leave_others_out(const struct cluster_table *nodes)
 {
-    return level >= CLUSTER_LEVEL_PLAN && nodes->node_count > VOTERS;
+    return nodes->node_count > VOTERS;
 }
 
 struct choice {
@@ -152,11 +151,10 @@ static void choose(struct choice *self, const struct cluster_table *nodes,
     }
 }
 
-void voters_choose(const struct cluster_table *nodes, uint32_t level,
-                   const struct raft_members *now, const enum voters_state *states,
-                   struct raft_members *ret_members)
+void voters_choose(const struct cluster_table *nodes, const struct raft_members *now,
+                   const enum voters_state *states, struct raft_members *ret_members)
 {
-    struct choice choice = {.now = now, .is_open = voters_leave_others_out(nodes, level)};
+    struct choice choice = {.now = now, .is_open = voters_leave_others_out(nodes)};
     size_t machines = cluster_machines(nodes, NULL);
     choice.counts_machines = machines >= VOTERS;
     choice.first = machines == 2 && nodes->node_count >= VOTERS ? &nodes->nodes[0] : NULL;

@@ -1,5 +1,5 @@
 /* voters: chooses the members of raftd's group. A cluster of three or more nodes has three voters,
- * a smaller one has one. At level 2, and up to three nodes, all other nodes are learners.
+ * a smaller one has one. Up to three nodes, all other nodes are learners.
  * Otherwise there are five voters from nine nodes on, and a node learns only before it votes.
  * From three machines on, these numbers count machines, and each has at most one voter. */
 #ifndef RAFTD_CLUSTER_VOTERS_H
@@ -30,13 +30,12 @@ struct voters_away {
 enum voters_state voters_see(struct voters_away *self, uint32_t node, bool is_up, uint64_t now_ms);
 
 /* Are there ordinary nodes, which are not in the group? */
-bool voters_leave_others_out(const struct cluster_table *nodes, uint32_t level);
+bool voters_leave_others_out(const struct cluster_table *nodes);
 
 /* The members that the group should have next. Voters stay, unless another node can take their
  * place and they are lost, or drained, or that node's machine or zone has fewer voters. Only a
  * node that is up becomes a new voter. `states`: in the order of nodes->nodes. */
-void voters_choose(const struct cluster_table *nodes, uint32_t level,
-                   const struct raft_members *now, const enum voters_state *states,
-                   struct raft_members *ret_members);
+void voters_choose(const struct cluster_table *nodes, const struct raft_members *now,
+                   const enum voters_state *states, struct raft_members *ret_members);
 
 #endif

@@ -10,6 +10,7 @@
 #include "common/bus/presence.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
+#include "raftd/base/level.h"
 #include "raftd/health/half_done.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
@@ -228,12 +229,11 @@ static void add_store_lost(struct decision *self, const struct catalog_stream *s
     }
 }
 
-/* That is no reason during an upgrade, whose steps wait until the cluster is healthy. */
 static void add_push_lost(struct decision *self, const struct catalog_stream *stream,
                           const struct daemon_problem_view *problem)
 {
     struct span name = problem->cause;
-    if (stream != NULL && catalog_level(self->input->catalog) >= CLUSTER_LEVEL_FOUR) {
+    if (stream != NULL) {
         reasons_add(self->reasons, about(REASON_PUSH_LOST, 0),
                     "pushes of stream %s, such as '%.*s', have lost %" PRIu64
                     " records: retention or a purge has removed them first",
@@ -346,13 +346,8 @@ static bool is_running(const struct reports *reports, uint32_t node, struct span
 {
     const struct report *report = reports_find(reports, node);
     struct daemon_report_view daemon;
-    if (report == NULL || !report->is_up) {
-        return false;
-    }
-    if (report->message.size == 0) {
-        return span_is(name, "raftd-0") || reports_reach(reports, node, name);
-    }
-    return report_find_daemon(report, name, &daemon) && span_is(daemon.state, "ready");
+    return report != NULL && report_find_daemon(report, name, &daemon) &&
+           span_is(daemon.state, "ready");
 }
 
 static void check_daemon(struct decision *self, uint32_t node,
@@ -407,9 +402,9 @@ static void check_silent_node(struct decision *self, const struct report *report
     static const char *const daemons[] = {"logd-0", "frontd-0", "routerd-0"};
     const struct reports *reports = self->reports;
     uint32_t node = report->node;
-    if (!report->is_up && reports_reach(reports, node, span_of("raftd-0"))) {
+    if (reports_reach(reports, node, span_of("raftd-0"))) {
         add_cut(self, reports->own, node);
-    } else if (!report->is_up && report->logd == REPORT_LOGD_DOWN &&
+    } else if (report->logd == REPORT_LOGD_DOWN &&
                reports_reach(reports, node, span_of("frontd-0"))) {
         struct reason reason = about(REASON_NODE_DOWN, node);
         reason.remedy = "check the disk of node #: dmesg, and adminctl doctor there. If the disk "
@@ -419,7 +414,7 @@ static void check_silent_node(struct decision *self, const struct report *report
                     "logd, which need the disk",
                     node);
         return;
-    } else if (!report->is_up && report->logd == REPORT_LOGD_DOWN) {
+    } else if (report->logd == REPORT_LOGD_DOWN) {
         struct reason reason = about(REASON_NODE_DOWN, node);
         /* without a leader of the catalogue, no node can be removed */
         reason.remedy =
@@ -428,7 +423,7 @@ static void check_silent_node(struct decision *self, const struct report *report
         reasons_add(self->reasons, reason, "node %" PRIu32 " is down, or cannot be reached%s%s",
                     node, machine != NULL ? ", like its whole machine " : "", or_empty(machine));
         return;
-    } else if (!report->is_up) {
+    } else {
         reasons_add(self->reasons, about(REASON_DAEMON_DOWN, node),
                     "raftd-0 of node %" PRIu32 " is down, or cannot be reached", node);
     }
@@ -449,7 +444,7 @@ static bool is_removing(const struct decision *self, uint32_t number)
 
 static void check_node(struct decision *self, const struct report *report)
 {
-    if (report->message.size == 0) {
+    if (!report->is_up) {
         check_silent_node(self, report);
     }
     struct daemon_report_view daemon;
@@ -474,7 +469,7 @@ static void check_pushes(struct decision *self)
     struct daemon_report_view pushd;
     for (size_t i = 0; i < self->reports->count; i++) {
         const struct report *report = &self->reports->nodes[i];
-        if (report->message.size == 0 || report_find_daemon(report, span_of("pushd-0"), &pushd)) {
+        if (!report->is_up || report_find_daemon(report, span_of("pushd-0"), &pushd)) {
             return;
         }
     }
@@ -485,28 +480,6 @@ static void check_pushes(struct decision *self)
             reasons_add(self->reasons, reason, "there are pushes, but no node has a pushd");
             return;
         }
-    }
-}
-
-/* Of the frontds that are ready, only a gateway has a detail: it lacks the level. That is no reason
- * while an upgrade is under way, whose steps wait until the cluster is healthy. */
-static void check_level(struct decision *self)
-{
-    bool is_needed = false;
-    for (size_t i = 0; i < self->reports->count; i++) {
-        if (self->reports->nodes[i].message.size == 0) {
-            return;
-        }
-        struct daemon_report_view daemon;
-        for (struct view_list rest = report_daemons(&self->reports->nodes[i]);
-             report_next_daemon(&rest, &daemon);) {
-            is_needed = is_needed || (span_is(daemon.daemon, PRESENCE_GATEWAY_NAME) &&
-                                      span_is(daemon.state, "ready") && daemon.detail.size != 0);
-        }
-    }
-    if (is_needed) {
-        reasons_add(self->reasons, about(REASON_OLD_LEVEL, 0),
-                    "the cluster has level 2, so it refuses Kafka's producers and JetStream");
     }
 }
 
@@ -696,6 +669,13 @@ static void check_all(struct decision *self)
         return;
     }
     check_catalog(self);
+    if (level_is_old(self->input->catalog)) {
+        reasons_add(self->reasons, (struct reason){REASON_OLD_LEVEL, HEALTH_NO_QUORUM, 0, NULL},
+                    "the cluster has level %" PRIu32 ", and version " RAILGUN_VERSION
+                    " serves only from level 6 on",
+                    catalog_level(self->input->catalog));
+        return; /* daemons and streams only wait for the level */
+    }
     half_done_check_hold(self);
     if (self->reports->has_only_voters) {
         const struct report *own = reports_find(self->reports, self->reports->own);
@@ -714,9 +694,6 @@ static void check_all(struct decision *self)
     }
     check_pushes(self);
     check_authority(self);
-    if (catalog_level(self->input->catalog) == CLUSTER_LEVEL_OLDEST) {
-        check_level(self);
-    }
     WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
         if (stream->deleted_us == 0) {
             check_stream(self, stream);

@@ -53,12 +53,11 @@ static void collection_step(struct collection *self)
     mem_free(self);
 }
 
-/* Write the report for a daemon that gave none. If it has answered, its release is older. */
-static void put_substitute(struct collection *self, const char *daemon, bool has_answered)
+/* Write the report for a daemon that gave none. */
+static void put_substitute(struct collection *self, const char *daemon)
 {
     LOCAL_BUF(reason);
-    const char *state = has_answered                                    ? "ready"
-                        : !bus_dir_is_locked(&self->dir, daemon, true)  ? "down"
+    const char *state = !bus_dir_is_locked(&self->dir, daemon, true)    ? "down"
                         : waiting_read(self->dir.path, daemon, &reason) ? "waiting"
                                                                         : "hung";
     VIEW_WRITE(&self->others, node_report,
@@ -77,7 +76,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     } else if (outcome == BUS_OK && reply->status == 0) {
         pb_append_bytes(&self->others, NODE_REPORT__DAEMONS, reply->meta);
     } else {
-        put_substitute(self, question->daemon, outcome == BUS_OK);
+        put_substitute(self, question->daemon);
     }
     mem_free(question);
     collection_step(self);

@@ -148,9 +148,7 @@ static enum report_logd logd_of(const struct reports *self, const struct report 
         return reports_reach(self, report->node, span_of(LOGD)) ? REPORT_LOGD_SILENT
                                                                 : REPORT_LOGD_DOWN;
     }
-    return !span_is(logd.state, "ready") ? REPORT_LOGD_DOWN
-           : logd.version.size == 0      ? REPORT_LOGD_SILENT
-                                         : REPORT_LOGD_REPORTS;
+    return span_is(logd.state, "ready") ? REPORT_LOGD_REPORTS : REPORT_LOGD_DOWN;
 }
 
 static enum report_logd logd_at(const struct reports *self, uint32_t node)

@@ -1,8 +1,8 @@
 /* reports: what the nodes have answered in one round of the survey (report.proto), and what follows
  * from that for each logd and each stream.
  *
- * A logd is *silent* if there is no report of it: its raftd does not answer, or its release is too
- * old. It may work nevertheless, so what the other nodes say about it counts. */
+ * A logd is *silent* if there is no report of it: its raftd does not answer. The logd may work
+ * nevertheless, so what the other nodes say about it counts. */
 #ifndef RAFTD_HEALTH_REPORTS_H
 #define RAFTD_HEALTH_REPORTS_H
 
@@ -26,7 +26,7 @@ struct report {
     bool is_drained;
     bool has_session;                  /* with its raftd, when the round began */
     bool is_up;                        /* its raftd has answered */
-    struct buf message;                /* NodeReport; empty: it is down, or too old to report */
+    struct buf message;                /* NodeReport; empty: it is down */
     char version[REPORT_VERSION_SIZE]; /* of its raftd; empty: not known */
     enum report_logd logd;             /* set by reports_seal */
 };

@@ -12,6 +12,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/machines.h"
+#include "raftd/base/level.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/health.h"
 #include "raftd/cluster/authorities.h"
@@ -203,8 +204,8 @@ static void on_report(void *ud, struct span message)
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
-    if (outcome == BUS_OK) { /* an older release refuses the request */
-        on_report(ud, reply->status == 0 ? reply->meta : (struct span){0});
+    if (outcome == BUS_OK && reply->status == 0) {
+        on_report(ud, reply->meta);
     } else {
         question_end(ud);
     }
@@ -439,7 +440,8 @@ bool survey_on_message(struct survey *self, struct bus_link *link,
         reporter_collect(self->raftd, self->context, message->meta, answer_asker,
                          mem_copy(&asker, sizeof(asker)));
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_VERDICT && !message->is_request) {
-        if (raftd_leader_node(self->raftd) == bus_link_node(link)) {
+        if (raftd_leader_node(self->raftd) == bus_link_node(link) &&
+            !level_is_old(raftd_catalog(self->raftd))) {
             self->told_until_ms = loop_now_ms(self->loop) + verdict_view(message->meta).valid_ms;
             take_verdict(self, message->meta, false);
         }

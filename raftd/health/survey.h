@@ -3,7 +3,8 @@
  * In a *round*, a raftd asks every node for its report and calls health_decide. The leader of the
  * catalogue begins a round every second, less often with many streams or nodes, and soon
  * after a session of any raftd has begun or ended. It sends the verdict to all nodes. A node that
- * gets none, because there is no leader or its release is older, makes its own rounds.
+ * gets none, because there is no leader, makes its own rounds. So does a node whose level is old: a
+ * leader of release 0.5.0 does not know that this node waits.
  * @thread loop */
 #ifndef RAFTD_HEALTH_SURVEY_H
 #define RAFTD_HEALTH_SURVEY_H

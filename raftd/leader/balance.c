@@ -58,8 +58,7 @@ static bool is_calm(const struct plan_node *node)
 bool balance_may_move(const struct plan *self, const struct plan_stream *stream, unsigned at)
 {
     if (!stream->is_settled || !stream->has_leader || stream->is_manual || stream->is_frozen ||
-        (stream->count == 1 && self->keeps_singles) || stream->count != plan_due(self, stream) ||
-        stream->lost != 0 || stream->is_unsized ||
+        stream->count != plan_due(self, stream) || stream->lost != 0 || stream->is_unsized ||
         (stream->caught_up | 1U << at) != (1U << stream->count) - 1) {
         return false;
     }

@@ -63,7 +63,7 @@ void plan_wait(struct plan *self, enum plan_wait kind, const struct plan_stream 
 unsigned plan_due(const struct plan *self, const struct plan_stream *stream)
 {
     bool waits = self->machines < CATALOG_REPLICAS_USUAL || !stream->is_settled;
-    return stream->count == 1 && !self->keeps_singles && waits ? 1 : stream->due;
+    return stream->count == 1 && waits ? 1 : stream->due;
 }
 
 unsigned plan_incoming(const struct plan *self, const struct plan_stream *stream)
@@ -201,7 +201,7 @@ static void nodes_observe(struct plan *self)
         bool is_down = node->is_known && !node->is_up;
         node->history = history_node(self->history, node->number, node->saved_down_s, is_down,
                                      plan_delay_ms(self, RESET_MS));
-        bool is_overdue = !self->is_old_level && node->history->down_ms >= repair_after_ms;
+        bool is_overdue = node->history->down_ms >= repair_after_ms;
         node->is_dead = is_down && is_overdue;
         node->is_steady = node->history->up_ms >= plan_delay_ms(self, STEADY_MS) && !is_overdue;
         disk_bytes += (double) node->disk_bytes;

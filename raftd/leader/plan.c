@@ -1,35 +1,56 @@
-/* plan: see the header. Has the steps that keep records safe: replace what is lost, empty the nodes
- * that leave, and give each stream its replicas on different machines, in as many zones as there
- * are. Never changes a stream without a leader. That leader removes a voter only while most of the
- * others are caught up (logd/cluster/regroup.c). */
+/* plan: the part of a decision that keeps records safe. It replaces lost replicas, empties the nodes
+ * that leave, and spreads each stream's replicas over machines and zones. balance.c then evens out
+ * the load.
+ *
+ * plan_decide works in three steps:
+ * 1. job_of finds at most one *job* for each stream: a task, and the replica that has to leave.
+ * 2. The jobs run, the most urgent task first. job_do makes a *draft* of the stream's next
+ *    placement, or returns why the stream has to wait.
+ * 3. loads_change gives the stream the draft, and counts the new replica on its node. So later jobs
+ *    see that node's new load.
+ *
+ * Example: a stream is on the nodes 1, 2 and 3, and node 2 has been down for `repair_after`. Its
+ * job is TASK_REPLACE at position 1. draft_fill keeps the nodes 1 and 3, and chooses node 4. If
+ * node 4 already receives PLAN_COPIES_MAX copies, the stream waits with PLAN_WAIT_QUEUED, and the
+ * next decision finds the job again. Otherwise the placement becomes 1, 4, 3.
+ *
+ * Must never change a stream that has no leader. The leader carries the change out, and removes a
+ * voter only while most of the others are caught up (logd/cluster/regroup.c). */
 #include "raftd/leader/private.h"
 
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
 enum {
-    LOOKS_MAX = 500000, /* at nodes, in all searches for targets of one decision */
-    SAVE_S = 60,
-    SAVE_DEAD_S = 3600,
-    FORGET_S = 72 * 3600,
+    LOOKS_MAX = 500000,   /* how many nodes all searches for targets may look at in one decision */
+    SAVE_S = 60,          /* how often the catalogue gets the time for which a node is down */
+    SAVE_DEAD_S = 3600,   /* the same for a dead node */
+    FORGET_S = 72 * 3600, /* a node that is down for so long is removed */
 };
 
-/* What a stream needs, the most urgent first. */
+/* What a stream needs. Jobs run in this order. */
 enum task {
     TASK_NONE,
-    TASK_REPLACE,
-    TASK_RETURN, /* to the source of its move */
-    TASK_EMPTY,
-    TASK_RESIZE,
-    TASK_SEPARATE, /* two of its replicas are on one machine */
-    TASK_SPREAD,
+    TASK_REPLACE,  /* a replica is lost, its node is dead, or copying it has stalled */
+    TASK_RETURN,   /* an only replica cannot finish its move, and stays where it was */
+    TASK_EMPTY,    /* a replica is on a node that is being removed */
+    TASK_RESIZE,   /* the stream has too few or too many replicas */
+    TASK_SEPARATE, /* two replicas are on one machine */
+    TASK_SPREAD,   /* the replicas could be spread better over the zones */
     TASKS,
 };
 
+/* Does the task only improve a stream that has all its replicas, on nodes that stay? */
+static bool task_only_improves(enum task task)
+{
+    return task == TASK_SEPARATE || task == TASK_SPREAD;
+}
+
 struct job {
-    uint32_t stream;
+    uint32_t stream; /* an index in plan.streams */
     uint8_t task;
-    uint8_t at; /* the position of the replica that leaves; the stream's count: none */
+    uint8_t at; /* the position of the replica that leaves; `count` of the stream if none does */
 };
 
 /* --- what a stream needs --- */
@@ -44,26 +65,28 @@ static bool has_node(const struct plan_stream *stream, uint16_t node)
     return false;
 }
 
-/* How many replicas are on the machine of an earlier one. No node may be PLAN_GONE. */
+/* Count the replicas that share a machine with an earlier replica of the stream. */
 static unsigned count_pairs(const struct plan *self, const struct plan_stream *stream)
 {
     struct need earlier = {0};
     unsigned pairs = 0;
     for (unsigned i = 0; self->machines < self->node_count && i < stream->count; i++) {
+        INVARIANT(stream->nodes[i] < PLAN_GONE);
         pairs += target_is_paired(self, &earlier, stream->nodes[i]);
         earlier.others[earlier.other_count++] = stream->nodes[i];
     }
     return pairs;
 }
 
-/* How many machines have no replica of the stream. */
+/* Count the machines that have no replica of the stream. */
 static unsigned count_unused(const struct plan *self, const struct plan_stream *stream)
 {
     return self->machines + count_pairs(self, stream) - stream->count;
 }
 
-/* The position of the replica that is worst for the stream: down, or beside a sibling, or in a
- * crowded zone, or on a loaded node. */
+/* Return the position of the replica that the stream can best do without. What counts most comes
+ * first: the replica lags, shares a machine with another replica, is in a crowded zone, or is on a
+ * loaded node. *ret_crowd is target_crowd for that replica. */
 static unsigned find_worst(const struct plan *self, const struct plan_stream *stream,
                            unsigned *ret_crowd)
 {
@@ -108,7 +131,8 @@ static enum crowding crowding_of(const struct plan *self, const struct plan_stre
     return most > 1 && (most - 1) * self->zones >= stream->count ? CROWDING_UNEVEN : CROWDING_NONE;
 }
 
-/* If a copy has no other target, the stream keeps the replica that was to leave. */
+/* Return the node that a replica is moving away from, if the stream could keep that replica after
+ * all; otherwise PLAN_NONE. That is the way out when the move has no usable target. */
 static uint16_t way_back(const struct plan *self, const struct plan_stream *stream)
 {
     uint16_t node = stream->source;
@@ -118,8 +142,9 @@ static uint16_t way_back(const struct plan *self, const struct plan_stream *stre
                : PLAN_NONE;
 }
 
-/* An only replica does not hand over to a target that has become full or drained. The move would
- * never end, and the stream would need both nodes. */
+/* Must the move of a stream's only replica be undone? The replica does not hand over to a target
+ * that has become full or drained. So the move would never end, and the stream would need both
+ * nodes. */
 static bool must_return(const struct plan *self, const struct plan_stream *stream)
 {
     const struct plan_node *target = &self->nodes[stream->nodes[0]];
@@ -127,7 +152,9 @@ static bool must_return(const struct plan *self, const struct plan_stream *strea
            (target->lacks_space || target->is_drained);
 }
 
-/* One replica changes at a time. While one is being copied, only that one may get another node. */
+/* Return the stream's most urgent job. If it has none, count it as waiting where there is a reason.
+ * One replica changes at a time: while a replica is being copied, only that replica may get another
+ * node. `open`, `stalled` and `cut_off` have a bit for each position of the placement. */
 static struct job job_of(struct plan *self, const struct plan_stream *stream)
 {
     struct job job = {(uint32_t) (stream - self->streams), TASK_NONE, stream->count};
@@ -135,7 +162,7 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
     unsigned stalled = stream->is_stalled ? plan_incoming(self, stream) : 0;
     unsigned cut_off = plan_cut_off(self, stream);
     unsigned due = plan_due(self, stream);
-    enum plan_wait down = PLAN_WAITS;
+    enum plan_wait down = PLAN_NO_WAIT;
     stalled = (stalled & open) != 0 ? stalled & open : stalled;
     stalled = (stalled & cut_off) != 0 ? cut_off : stalled;
     if (has_node(stream, PLAN_GONE) || (stream->count == 1 && due > 1)) {
@@ -148,16 +175,13 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
     for (uint8_t i = 0; i < stream->count; i++) {
         const struct plan_node *node = &self->nodes[stream->nodes[i]];
         bool is_open = (open >> i & 1) != 0;
-        if ((is_open && node->is_dead && !self->is_braked) ||
-            (!self->is_old_level && (stalled >> i & 1))) {
+        if ((is_open && node->is_dead && !self->is_braked) || (stalled >> i & 1)) {
             return (struct job){job.stream, TASK_REPLACE, i};
         }
         if (is_open && node->is_removing) {
             job = (struct job){job.stream, TASK_EMPTY, i};
         } else if (is_open && !node->is_up && node->is_known) {
-            down = self->is_old_level ? PLAN_WAIT_LEVEL
-                   : node->is_dead    ? PLAN_WAIT_MANY_DOWN
-                                      : PLAN_WAIT_REPAIR_AFTER;
+            down = node->is_dead ? PLAN_WAIT_MANY_DOWN : PLAN_WAIT_REPAIR_AFTER;
         }
     }
     if (job.task != TASK_NONE) {
@@ -169,7 +193,7 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
         job.task = TASK_RESIZE;
     } else if (cut_off != 0) {
         plan_wait(self, PLAN_WAIT_LINK_CUT, stream);
-    } else if (down != PLAN_WAITS) {
+    } else if (down != PLAN_NO_WAIT) {
         plan_wait(self, stream->has_leader ? down : PLAN_WAIT_NO_LEADER, stream);
     } else if (stream->is_settled && count_pairs(self, stream) != 0) {
         job.task = TASK_SEPARATE;
@@ -185,22 +209,25 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
 
 /* --- doing it --- */
 
-/* A new placement. */
+/* The next placement of a stream, before the stream gets it. */
 struct draft {
     uint16_t nodes[CATALOG_REPLICAS_MAX];
     unsigned count;
-    uint16_t source;
-    bool is_queued; /* a target receives too many copies now */
+    uint16_t source; /* the node whose replica leaves; PLAN_NONE: none */
+    bool is_queued;  /* a target receives too many copies now */
 };
 
+/* Append a node. `copies`: the node has to receive the records first. */
 static void draft_add(struct draft *self, const struct plan *plan, uint16_t node, bool copies)
 {
+    INVARIANT(self->count < CATALOG_REPLICAS_MAX && node < plan->node_count);
     self->nodes[self->count++] = node;
     self->is_queued = self->is_queued || (copies && plan->nodes[node].copies >= PLAN_COPIES_MAX);
 }
 
-/* Find nodes for the replica that leaves, for those of removed nodes, and for missing ones. A node
- * with a new disk keeps its position. Returns false if there are too few. */
+/* Draft a placement with new nodes for the replica that leaves, for the replicas of removed nodes,
+ * and for missing replicas. A node with a new disk keeps its position. Returns false if there are
+ * too few targets. */
 static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_stream *stream,
                        struct job job)
 {
@@ -218,7 +245,7 @@ static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_
             continue;
         }
         self->source = node != PLAN_NONE ? node : self->source;
-        /* A pair that has no machine to go to must still survive the loss of a disk. */
+        /* With too few machines, two replicas may share one: they still survive a lost disk. */
         bool has_machine = node < PLAN_GONE || (node == PLAN_GONE && plan->machines == 1);
         need.keeps_pair = has_machine && plan->machines < stream->count;
         uint16_t target = need.other_count < due ? target_choose(plan, &need) : PLAN_NONE;
@@ -234,22 +261,25 @@ static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_
             return false;
         }
     }
-    if (stream->count == 1 && !plan->is_old_level) {
+    if (stream->count == 1) {
         target_order(plan, self->nodes, self->count);
     }
     return self->count >= min_u64(due, CATALOG_REPLICAS_USUAL) &&
            (job.task != TASK_RESIZE || self->count != stream->count);
 }
 
+/* Draft the present placement, with the replica at position `at` on the node `target`. */
 static void draft_move(struct draft *self, const struct plan *plan,
                        const struct plan_stream *stream, unsigned at, uint16_t target)
 {
+    INVARIANT(at < stream->count && !has_node(stream, target));
     for (unsigned i = 0; i < stream->count; i++) {
         draft_add(self, plan, i == at ? target : stream->nodes[i], i == at);
     }
     self->source = stream->nodes[at];
 }
 
+/* Move the worst replica to a less crowded zone. Returns false if no node there can take it. */
 static bool draft_spread(struct draft *self, struct plan *plan, const struct plan_stream *stream)
 {
     unsigned crowd = 0;
@@ -263,6 +293,8 @@ static bool draft_spread(struct draft *self, struct plan *plan, const struct pla
     return true;
 }
 
+/* Move a replica off a machine that has two, if all other replicas are caught up. Returns false if
+ * that is not possible now. */
 static bool draft_separate(struct draft *self, struct plan *plan, const struct plan_stream *stream)
 {
     unsigned crowd = 0;
@@ -277,7 +309,7 @@ static bool draft_separate(struct draft *self, struct plan *plan, const struct p
     return target != PLAN_NONE;
 }
 
-/* The leader has all records, so nothing is copied. Returns like job_do. */
+/* Shrink the stream to its leader's replica, which has all records. Returns like job_do. */
 static enum plan_wait keep_only_leader(struct plan *self, struct plan_stream *stream)
 {
     const uint16_t leader = stream->leader;
@@ -289,18 +321,20 @@ static enum plan_wait keep_only_leader(struct plan *self, struct plan_stream *st
         return PLAN_WAIT_QUEUED;
     }
     loads_change(self, stream, &leader, 1, stream->nodes[stream->nodes[0] == leader]);
-    return PLAN_WAITS;
+    return PLAN_NO_WAIT;
 }
 
-/* Returns why the job cannot begin, or PLAN_WAITS. */
+/* Give the stream the placement that the job needs, and return PLAN_NO_WAIT. Or return why the job
+ * cannot begin. */
 static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, struct job job)
 {
     struct draft draft = {.source = PLAN_NONE};
     unsigned crowd = 0;
+    INVARIANT(job.task != TASK_NONE && job.at <= stream->count);
     if (self->is_on_hold) {
         return PLAN_WAIT_HOLD;
     }
-    /* An only replica gets two others at once. */
+    /* A stream with one replica grows to three at once, so it needs two free machines. */
     if ((job.task == TASK_SEPARATE || (job.task == TASK_RESIZE && stream->count < stream->due)) &&
         count_unused(self, stream) < (stream->count == 1 ? 2U : 1U)) {
         return PLAN_WAIT_FEW_NODES;
@@ -331,7 +365,7 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
     self->has_met_cut = plan_cut_off(self, stream) != 0;
     if (job.task == TASK_RETURN) {
         draft_add(&draft, self, stream->source, false);
-    } else if (job.task < TASK_SEPARATE && !draft_fill(&draft, self, stream, job)) {
+    } else if (!task_only_improves(job.task) && !draft_fill(&draft, self, stream, job)) {
         return self->has_met_cut    ? PLAN_WAIT_LINK_CUT
                : stream->is_stalled ? PLAN_WAIT_STALLED
                                     : PLAN_WAIT_NO_TARGET;
@@ -342,7 +376,7 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
     }
     loads_change(self, stream, draft.nodes, draft.count, draft.source);
     stream->is_source_paired = stream->is_source_paired || job.task == TASK_SEPARATE;
-    return PLAN_WAITS;
+    return PLAN_NO_WAIT;
 }
 
 /* Could another node take a replica, once it is up, undrained, or has space again? */
@@ -358,20 +392,23 @@ static bool has_later_target(const struct plan *self, const struct plan_stream *
             counted.others[counted.other_count++] = node;
         }
     }
-    return !self->is_old_level && self->staying > used;
+    return self->staying > used;
 }
 
+/* Do the job, or count its stream as waiting. If the job has begun or can begin later, also count
+ * the stream as movable on its nodes: `node remove` waits for these streams. */
 static void job_run(struct plan *self, struct job job)
 {
     struct plan_stream *stream = &self->streams[job.stream];
     const struct plan_stream before = *stream;
     enum plan_wait wait = job_do(self, stream, job);
-    if (wait != PLAN_WAITS) {
+    if (wait != PLAN_NO_WAIT) {
         plan_wait(self, wait, stream);
     }
-    bool is_movable =
-        wait == PLAN_WAITS || wait == PLAN_WAIT_QUEUED || wait == PLAN_WAIT_LINK_CUT ||
-        (wait == PLAN_WAIT_NO_TARGET && job.task < TASK_SEPARATE && has_later_target(self, stream));
+    bool is_movable = wait == PLAN_NO_WAIT || wait == PLAN_WAIT_QUEUED ||
+                      wait == PLAN_WAIT_LINK_CUT ||
+                      (wait == PLAN_WAIT_NO_TARGET && !task_only_improves(job.task) &&
+                       has_later_target(self, stream));
     for (unsigned i = 0; is_movable && i < before.count; i++) {
         if (before.nodes[i] != PLAN_GONE) {
             self->nodes[before.nodes[i]].movable++;
@@ -379,7 +416,8 @@ static void job_run(struct plan *self, struct job job)
     }
 }
 
-/* Is a copy proceeding that the stream needs to be whole, or a node to leave? */
+/* Is a replica being copied because the stream lacks one, or because a node leaves? Balancing
+ * waits for such copies. */
 static bool is_replacement(const struct plan *self, const struct plan_stream *stream)
 {
     return plan_incoming(self, stream) != 0 && !stream->is_stalled &&
@@ -392,6 +430,7 @@ void plan_decide(struct plan *self, struct history *history)
     struct job *jobs = NULL;
     size_t count = 0;
     size_t capacity = 0;
+    INVARIANT(self->node_count != 0 && self->change_count == 0);
     self->history = history;
     self->searches = LOOKS_MAX / self->node_count;
     loads_count(self);
@@ -413,7 +452,7 @@ void plan_decide(struct plan *self, struct history *history)
         }
     }
     mem_free(jobs);
-    if (!self->is_old_level && !self->is_on_hold) {
+    if (!self->is_on_hold) {
         balance_all(self);
     }
 }
@@ -448,7 +487,7 @@ const char *plan_why(const struct plan *self, const struct plan_stream *stream)
 
 /* --- nodes --- */
 
-/* Each change of a node goes to all daemons, so the time of a dead one is saved less often. */
+/* Each change of a node goes to all daemons, so a dead node's time is saved less often. */
 bool plan_saves_down(const struct plan *self, const struct plan_node *node, uint32_t *ret_down_s)
 {
     uint32_t repair_after_s = cluster_repair_after_ms(&self->settings) / 1000;
@@ -456,12 +495,11 @@ bool plan_saves_down(const struct plan *self, const struct plan_node *node, uint
                           ? SAVE_DEAD_S
                           : min_u64(SAVE_S, repair_after_s - node->saved_down_s);
     *ret_down_s = (uint32_t) (node->history->down_ms / 1000);
-    return !self->is_old_level &&
-           (*ret_down_s < node->saved_down_s || *ret_down_s >= node->saved_down_s + step_s);
+    return *ret_down_s < node->saved_down_s || *ret_down_s >= node->saved_down_s + step_s;
 }
 
 bool plan_forgets(const struct plan *self, const struct plan_node *node)
 {
-    return !self->is_old_level && !self->is_on_hold && !node->is_named &&
+    return !self->is_on_hold && !node->is_named &&
            (node->is_removing || (node->is_dead && node->history->down_ms / 1000 >= FORGET_S));
 }

@@ -82,13 +82,12 @@ struct plan_stream {
     bool is_stalled;       /* result: its copy has made no progress for too long */
 };
 
-/* Why streams that should change do not. */
+/* Why a stream that should get other replicas has to wait. */
 enum plan_wait {
     PLAN_WAIT_HOLD,
     PLAN_WAIT_NO_LEADER,
     PLAN_WAIT_MANY_DOWN,
     PLAN_WAIT_REPAIR_AFTER,
-    PLAN_WAIT_LEVEL,
     PLAN_WAIT_FEW_NODES,
     PLAN_WAIT_NO_TARGET,
     PLAN_WAIT_LINK_CUT,
@@ -100,7 +99,8 @@ enum plan_wait {
     PLAN_WAIT_REPLACEMENTS,
     PLAN_WAIT_UNEVEN,
     PLAN_WAIT_MANUAL,
-    PLAN_WAITS
+    PLAN_WAIT_KINDS,
+    PLAN_NO_WAIT = PLAN_WAIT_KINDS, /* nothing holds the change back */
 };
 
 struct plan {
@@ -111,8 +111,6 @@ struct plan {
     size_t stream_count;
     bool *cuts; /* for each pair of nodes that are up: the link of their logds is cut; NULL: none */
     struct cluster_settings settings;
-    bool is_old_level;  /* only replace lost disks and removed nodes, and let streams grow */
-    bool keeps_singles; /* at this level, an only replica that has moved would not grow any more */
     bool is_on_hold;
     bool only_looks; /* change nothing */
     uint64_t now_ms;
@@ -123,7 +121,7 @@ struct plan {
     struct {
         uint32_t count;
         uint64_t log_groups[PLAN_NAMED_MAX]; /* 0: none */
-    } waits[PLAN_WAITS];
+    } waits[PLAN_WAIT_KINDS];
     uint32_t moving;     /* streams whose replicas are changing */
     uint64_t again_ms;   /* when the next pause between moves ends; 0: there is none */
     double mean_load;    /* of the nodes that stay */

@@ -14,7 +14,7 @@ enum {
 static const struct {
     const char *name;
     const char *text;
-} waits[PLAN_WAITS] = {
+} waits[PLAN_WAIT_KINDS] = {
     [PLAN_WAIT_HOLD] = {"on_hold", "nothing moves until: adminctl cluster resume"},
     [PLAN_WAIT_NO_LEADER] = {"no_leader", "a stream changes only while it has a leader: see "
                                           "adminctl cluster status"},
@@ -23,8 +23,6 @@ static const struct {
                              "none is replaced. If one is lost for good: adminctl node remove"},
     [PLAN_WAIT_REPAIR_AFTER] = {"repair_after", "a node is down; its replicas are replaced when it "
                                                 "has been down for repair_after"},
-    [PLAN_WAIT_LEVEL] = {"level", "a node is down; it is replaced only by adminctl node remove, "
-                                  "until: adminctl cluster upgrade"},
     [PLAN_WAIT_FEW_NODES] =
         {"few_nodes", "each replica needs a machine of its own: they wait until more have joined"},
     [PLAN_WAIT_NO_TARGET] =
@@ -218,8 +216,6 @@ void plan_io_read(struct plan *plan, const struct catalog *catalog, const struct
                            {0}};
     (void) cluster_machines(table, self.machines); /* the plan counts them itself */
     plan->settings = catalog_mode(catalog)->settings;
-    plan->is_old_level = catalog_level(catalog) < CLUSTER_LEVEL_PLAN;
-    plan->keeps_singles = catalog_level(catalog) < CLUSTER_LEVEL_FIVE;
     plan->is_on_hold = catalog_is_on_hold(catalog);
     plan->node_count = is_alone ? 1 : table->node_count;
     plan->nodes = MEM_NEW_ARRAY(plan->node_count, struct plan_node);
@@ -310,7 +306,7 @@ void plan_io_write(const struct plan *plan, const struct catalog *catalog, struc
         }
     }
     pb_append_varint(out, CLUSTER_PLAN__MOVE_COUNT, plan->moving);
-    for (enum plan_wait kind = 0; kind < PLAN_WAITS; kind++) {
+    for (enum plan_wait kind = 0; kind < PLAN_WAIT_KINDS; kind++) {
         const uint64_t *log_groups = plan->waits[kind].log_groups;
         if (plan->waits[kind].count == 0) {
             continue;

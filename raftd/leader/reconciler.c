@@ -81,7 +81,7 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
     Railgun__CatalogReplicas replicas = {
         MESSAGE(catalog_replicas), WITH(log_group, stream->log_group), .n_nodes = stream->count,
         .nodes = nodes, .before = before};
-    replicas.n_before = plan->is_old_level ? 0 : stream_wanted_nodes(known, before);
+    replicas.n_before = stream_wanted_nodes(known, before);
     /* An operator has chosen only one of the nodes of a stream that grows: it is balanced again. */
     replicas.has_manual = stream->is_manual && replicas.n_before == 1 && stream->count > 1;
     if (propose(self, RAFTD_COMMAND(.replicas = &replicas), KEY)) {
@@ -121,8 +121,7 @@ static bool leaves_two_machines(struct reconciler *self, const struct plan_node 
     const struct reports *reports = survey_reports(raftd_survey(self->raftd));
     struct daemon_report_view logd;
     LOCAL_BUF(reason);
-    if (!node->is_removing || plan->machines != CATALOG_REPLICAS_USUAL ||
-        catalog_level(raftd_catalog(self->raftd)) < CLUSTER_LEVEL_FIVE || plan->is_on_hold ||
+    if (!node->is_removing || plan->machines != CATALOG_REPLICAS_USUAL || plan->is_on_hold ||
         node->movable != 0 || plan->moving != 0 || plan->change_count != 0) {
         return false;
     }
@@ -183,9 +182,7 @@ static void reconcile(struct reconciler *self, uint32_t leaving)
                        plan->node_count == 1 || raftd_is_pending(raftd, span_of(KEY));
     for (size_t i = 0; i < plan->node_count; i++) {
         struct plan_node *node = &plan->nodes[i];
-        node->is_removing =
-            node->is_removing || node->number == leaving ||
-            (plan->is_old_level && node->is_drained && is_asked(self, node->number));
+        node->is_removing = node->is_removing || node->number == leaving;
     }
     plan_decide(plan, &self->history);
     self->has_nodes = true;
@@ -371,7 +368,7 @@ void reconciler_put_metrics(const struct reconciler *self, struct buf *out)
         out, waiting,
         "Streams or nodes that should change and wait, by reason. Only on the catalogue's leader.",
         "gauge");
-    for (enum plan_wait kind = 0; kind < PLAN_WAITS; kind++) {
+    for (enum plan_wait kind = 0; kind < PLAN_WAIT_KINDS; kind++) {
         buf_printf(out, "%s{reason=\"%s\"} %" PRIu32 "\n", waiting, plan_io_wait_name(kind),
                    self->plan.waits[kind].count);
     }

@@ -23,7 +23,7 @@ void reconciler_found(struct reconciler *self, unsigned count,
                       struct catalog_replicas *ret_replicas);
 
 /* A client waits for the removal of this node, and asks again in a moment. Returns how many of its
- * replicas can move. Below level 3, they move only while it does. */
+ * replicas can move. */
 uint32_t reconciler_empty(struct reconciler *self, uint32_t node);
 
 /* Append the fields of a ClusterPlan. */

@@ -63,7 +63,7 @@ static bool is_able(const struct plan *self, const struct need *need, uint16_t n
     uint64_t bytes = need->bytes - (need->is_urgent ? need->uploaded_bytes : 0);
     return it->is_well && !it->is_drained && !it->is_removing &&
            (it->is_steady || need->is_urgent) && is_free(self, need, node) &&
-           (self->is_old_level || has_room(it, bytes, need->percent));
+           has_room(it, bytes, need->percent);
 }
 
 static bool misses_others(const struct plan *self, const struct need *need, uint16_t node)
@@ -79,8 +79,8 @@ static bool misses_others(const struct plan *self, const struct need *need, uint
 /* An urgent copy needs only the link with the leader. */
 static bool has_links(const struct plan *self, const struct need *need, uint16_t node)
 {
-    return self->is_old_level || (!plan_is_cut(self, need->leader, node) &&
-                                  (need->is_urgent || !misses_others(self, need, node)));
+    return !plan_is_cut(self, need->leader, node) &&
+           (need->is_urgent || !misses_others(self, need, node));
 }
 
 bool target_fits(const struct plan *self, const struct need *need, uint16_t node)

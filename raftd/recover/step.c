@@ -32,14 +32,6 @@ static int check_links(struct raftd *raftd, const struct catalog_loss *loss, str
                        node, raftd_node(raftd));
             return ERR_DIFFERS;
         }
-        if (bus_link_level(link) < CLUSTER_LEVEL_REPAIR) {
-            buf_printf(detail,
-                       "%s of node %" PRIu32 " has version %s. Install version " RAILGUN_VERSION
-                       " on all nodes that stay, and restart them",
-                       bus_link_name(link), node != 0 ? node : raftd_node(raftd),
-                       bus_link_version(link));
-            return ERR_UNSUPPORTED;
-        }
     }
     return 0;
 }

@@ -10,45 +10,34 @@
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/client.view.h"
 #include "common/wire/message.h"
-#include "raftd/requests/level.h"
+#include "raftd/base/level.h"
 #include "raftd/base/raftd.h"
 
 static const char KEY[] = "users"; /* of the changes that leave all rules as they are */
 
-/* Does a restore bring what the levels below 5 would leave out? */
-static bool restores_level_5(const Railgun__Access *request)
+/* Does the request bind the file of a NATS account, which needs level 7? */
+static bool binds_account(const Railgun__Access *request)
 {
-    bool has_current_rules =
-        request->n_rules != 0 && request->has_earlier_rules && !request->earlier_rules;
-    return request->op == RAILGUN__ACCESS__OP__ADD_USER &&
-           (request->n_bindings + request->n_acls != 0 || has_current_rules);
+    bool binds = request->binding != NULL && request->binding->account != NULL;
+    for (size_t i = 0; i < request->n_bindings; i++) {
+        binds = binds || request->bindings[i]->account != NULL;
+    }
+    return binds;
 }
 
-/* Would the request be refused? Then do not write it to the log: older versions, which do not know
- * users, can read the log only while it contains no such request. */
-static int access_try(struct raftd *self, const Railgun__Access *request, struct buf *problem)
+/* Returns the error with which the catalogue would refuse the request now, or 0. A refused request
+ * stays out of the log. */
+static int access_try(const struct catalog *catalog, const Railgun__Access *request,
+                      struct buf *problem)
 {
-    const struct users *users = catalog_users(raftd_catalog(self));
-    uint64_t now_us = timesource_real_us(timesource_system());
     LOCAL_BUF(change);
-    const char *feature = NULL; /* why the level before this one is not enough */
-    uint32_t level = catalog_level(raftd_catalog(self));
-    if (level < CLUSTER_LEVEL_FIVE && restores_level_5(request)) {
-        level = CLUSTER_LEVEL_FIVE;
-        feature = "a user that was saved at level 5";
+    const char *detail = NULL;
+    int error = users_decide(catalog_users(catalog), request, clock_real_us(),
+                             catalog_level(catalog), &change, &detail);
+    if (error != 0) {
+        buf_append_text(problem, detail);
     }
-    for (;; level++) {
-        const char *detail = NULL;
-        int error = users_decide(users, request, now_us, level, &change, &detail);
-        if (error == 0) {
-            return feature != NULL ? level_need(self, level, feature, problem) : 0;
-        }
-        if (level >= CLUSTER_LEVEL_NEWEST) {
-            buf_append_text(problem, detail);
-            return error;
-        }
-        feature = detail;
-    }
+    return error;
 }
 
 /* The first `topic:` rule that was evidently meant for a stream, or NULL. */
@@ -127,13 +116,11 @@ int handle_access(struct raftd *self, struct call *call)
         return call_refuse(call, ERR_OVERLOADED, "another change of the user's rules is under way");
     }
     int error = denials_keep(catalog_users(catalog), &request, &rules, &call->detail);
-    if (error == 0 && !rules_are_changing && !raftd_is_pending(self, span_of(KEY))) {
-        error = access_try(self, &request, &call->detail);
-    } else if (error == 0 && users_need_level_6(&request)) {
-        error = level_need(self, CLUSTER_LEVEL_QUEUES, USERS_OF_LEVEL_6, &call->detail);
+    if (error == 0 && binds_account(&request)) {
+        error = level_need_seven(catalog, BINDING_OF_LEVEL_7, &call->detail);
     }
-    if (error == 0 && request.binding != NULL && request.binding->account != NULL) {
-        error = level_need(self, CLUSTER_LEVEL_SEVEN, BINDING_OF_LEVEL_7, &call->detail);
+    if (error == 0 && !rules_are_changing && !raftd_is_pending(self, span_of(KEY))) {
+        error = access_try(catalog, &request, &call->detail);
     }
     /* A restore brings what was saved, and lifting alone adds no rule. */
     if (error == 0 && sets_rules && !request.force && !request.has_earlier_rules) {

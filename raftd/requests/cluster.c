@@ -9,7 +9,6 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "raftd/cluster/joining.h"
-#include "raftd/requests/level.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/base/raftd.h"
 #include "raftd/leader/reconciler.h"
@@ -78,7 +77,7 @@ static int settings_change(struct raftd *self, struct call *call)
     LOCAL_BUF(packed);
     if (request->settings == NULL ||
         protobuf_c_message_get_packed_size(&request->settings->base) == 0) {
-        level_reply(self, call->ticket);
+        handle_mode_reply(self, call->ticket);
         return 0;
     }
     scan_pack(&packed, &request->settings->base);
@@ -86,17 +85,9 @@ static int settings_change(struct raftd *self, struct call *call)
     if (problem != NULL) {
         return call_refuse(call, ERR_BAD_CONFIG, problem);
     }
-    int error =
-        request->settings->has_copy_rate
-            ? level_need(self, CLUSTER_LEVEL_FIVE, "copy_rate", &call->detail)
-            : level_need(self, CLUSTER_LEVEL_PLAN, "a setting of the cluster", &call->detail);
-    if (error == 0) {
-        change.settings = request->settings;
-        /* if raftd_propose fails, it has answered with the error */
-        (void) raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket,
-                             span_of("cluster"));
-    }
-    return error;
+    change.settings = request->settings;
+    raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket, span_of("cluster"));
+    return 0;
 }
 
 /* --- changes --- */

@@ -5,7 +5,6 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
-#include "raftd/base/level_need.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
@@ -73,17 +72,7 @@ int handle_delete(struct raftd *self, struct call *call)
     if (request->has_deleted_us && catch_up_is_due(claim_catch_up(raftd_claim(self)))) {
         return call_refuse(call, ERR_DIFFERS, "a lost change may have undeleted the stream");
     }
-    if (request->delete_->copy_of != NULL &&
-        catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_FIVE) {
-        return call_refuse(call, ERR_UNSUPPORTED, "copy_of needs `adminctl cluster upgrade`");
-    }
     bool has_condition = request->delete_->has_unchanged_since;
-    int error = has_condition
-                    ? level_need(self, CLUSTER_LEVEL_QUEUES, "unchanged_since", &call->detail)
-                    : 0;
-    if (error != 0) {
-        return error;
-    }
     LOCAL_BUF(key);
     name_join(&key, span_of(namespace_), span_of(request->delete_->name));
     if (has_condition || handle_delete_exists(self, kind, request->delete_, buf_span(&key)) ||
@@ -128,9 +117,6 @@ int handle_undelete(struct raftd *self, struct call *call)
     }
     if (what->new_name != NULL && ensure_name_problem(what->new_name) != NULL) {
         return call_refuse(call, ERR_BAD_REQUEST, "new_name: not a valid name");
-    }
-    if (what->new_name != NULL && catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_FIVE) {
-        return call_refuse(call, ERR_UNSUPPORTED, "a new name needs `adminctl cluster upgrade`");
     }
     if (what->has_stream_id && what->stream_id.len != sizeof(struct uuid)) {
         return call_refuse(call, ERR_BAD_REQUEST, "stream_id: must have 16 bytes");

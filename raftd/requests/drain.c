@@ -24,10 +24,7 @@
 #include "raftd/store/claim.h"
 #include "raftd/store/object_store.h"
 
-enum {
-    NEEDED_BY_MAX = 20,
-    LEVEL_CHECKS = 3, /* a leader that supports this level checks the replicas itself */
-};
+enum { NEEDED_BY_MAX = 20 };
 
 static const char KEY[] = "cluster";
 
@@ -140,14 +137,13 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
                         uint64_t ticket)
 {
     const struct report *report = reports_find(reports, node);
-    bool is_saved = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_PLAN;
     bool is_needed = false;
     uint64_t left = count_moving(raftd_catalog(self), reports, node, &is_needed);
     struct daemon_report_view logd;
     /* Only logd knows whether it has records that the object store has lost. */
-    bool is_unsure = is_saved && report_lacks_logd(report) &&
-                     object_store_has_key(claim_store(raftd_claim(self)));
-    if (report->logd == REPORT_LOGD_DOWN && ((left == 0 && !is_unsure) || !is_saved || is_needed)) {
+    bool is_unsure =
+        report_lacks_logd(report) && object_store_has_key(claim_store(raftd_claim(self)));
+    if (report->logd == REPORT_LOGD_DOWN && ((left == 0 && !is_unsure) || is_needed)) {
         return false;
     }
     left += reconciler_empty(raftd_reconciler(self), node);
@@ -156,10 +152,9 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
         left = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING);
     }
     bool waits = left != 0 || is_unsure;
-    if (waits && (is_saved ? !is_removing(self, node) : !report->is_drained)) {
+    if (waits && !is_removing(self, node)) {
         Railgun__ClusterCommand change = {MESSAGE(cluster_command), WITH(drain_node, node),
-                                          WITH(drained, CLUSTER_DRAINED),
-                                          UNLESS_0(removing, is_saved)};
+                                          WITH(drained, CLUSTER_DRAINED), WITH(removing, true)};
         /* Nobody has ticket 0: it only makes other requests wait for this command. If that cannot
          * be proposed, the client asks again. */
         raftd_propose(self, RAFTD_COMMAND(.cluster = &change), 0, span_of(KEY));
@@ -169,12 +164,12 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
         buf_printf(&text, "node %" PRIu32 " is drained, and has %" PRIu64 " replica%s %s", node,
                    left, left == 1 ? "" : "s",
                    has_moved ? "with records to find in the object store first" : "left to move");
-        answer_waiting(self, ticket, buf_span(&text), is_saved);
+        answer_waiting(self, ticket, buf_span(&text), true);
     } else if (is_unsure) {
         answer_waiting(self, ticket,
                        span_of("the node's logd does not answer, and may have records to find in "
                                "the object store first. If its disk is lost, stop the node"),
-                       is_saved);
+                       true);
     }
     return waits;
 }
@@ -210,16 +205,10 @@ static bool is_voter_of_two(struct raftd *self, const struct reports *reports, u
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
     return nodes != NULL && nodes->node_count == 2 && reports->voters.count <= 1 &&
-           raftd_leads(self) && node == raftd_node(self);
+           node == raftd_node(self);
 }
 
 /* --- both --- */
-
-static bool has_older_leader(struct raftd *self)
-{
-    const struct bus_link *link = leader_link(raftd_leader(self));
-    return link != NULL && bus_link_level(link) < LEVEL_CHECKS;
-}
 
 static int decide(struct raftd *self, const struct reports *reports,
                   const struct bus_message *message, const Railgun__Cluster *request,
@@ -251,17 +240,13 @@ static int decide(struct raftd *self, const struct reports *reports,
     if (spare == SPARE_NO || (spare == SPARE_SOON && !request->can_wait)) {
         return ERR_NO_QUORUM;
     }
-    if (removes && !is_forced && request->can_wait && raftd_leads(self) &&
-        !catalog_is_on_hold(raftd_catalog(self)) && reports_find(reports, request->node) != NULL &&
+    if (removes && !is_forced && request->can_wait && !catalog_is_on_hold(raftd_catalog(self)) &&
+        reports_find(reports, request->node) != NULL &&
         moves_first(self, reports, request->node, message->ticket)) {
         return 0;
     }
     if (spare == SPARE_SOON) {
         answer_waiting(self, message->ticket, buf_span(detail), is_removing(self, request->node));
-        return 0;
-    }
-    if (!raftd_leads(self)) {
-        leader_pass(raftd_leader(self), message);
         return 0;
     }
     return removes ? remove_node(self, message, request, detail)
@@ -279,7 +264,7 @@ static void on_reports(void *ud, const struct reports *reports)
         survey_ask(raftd_survey(self), on_reports, asker);
         return;
     }
-    if (reports != NULL && (raftd_leads(self) ? raftd_hands_over(self) : !has_older_leader(self))) {
+    if (reports != NULL && (!raftd_leads(self) || raftd_hands_over(self))) {
         leader_pass_later(raftd_leader(self), &asker->message);
     } else if (reports != NULL) {
         error = SCAN_UNPACK(asker->message.meta, railgun__cluster, &request);
@@ -313,28 +298,11 @@ int handle_undrain(struct raftd *self, struct call *call)
         return ERR_NOT_FOUND;
     }
     if (call->cluster->op == RAILGUN__CLUSTER__OP__KEEP_NODE &&
-        !is_removing(self, call->cluster->node) &&
-        catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_PLAN &&
-        !raftd_is_pending(self, span_of(KEY))) {
+        !is_removing(self, call->cluster->node) && !raftd_is_pending(self, span_of(KEY))) {
         LOCAL_BUF(meta); /* a node that is only drained stays so */
         pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, 1);
         handle_cluster_answer(self, call->ticket, buf_span(&meta));
         return 0;
     }
     return drain(self, call->cluster, call->ticket, &call->detail);
-}
-
-bool handle_cluster_here(struct raftd *self, const struct bus_link *link,
-                         const struct bus_message *message)
-{
-    uint64_t op = cluster_view(message->meta).op;
-    if (bus_link_node(link) != 0 || raftd_leads(self)) {
-        return false;
-    }
-    bool stops = op == RAILGUN__CLUSTER__OP__DRAIN_NODE || op == RAILGUN__CLUSTER__OP__REMOVE_NODE;
-    bool is_here = op == RAILGUN__CLUSTER__OP__STATUS || (stops && has_older_leader(self));
-    if (is_here) {
-        handle_request(self, message);
-    }
-    return is_here;
 }

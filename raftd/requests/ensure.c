@@ -10,17 +10,14 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/machines.h"
+#include "raftd/base/level.h"
 #include "raftd/catalog/origins.h"
 #include "raftd/leader/reconciler.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
-#include "raftd/spec/gateway.h"
-#include "raftd/spec/jobs.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/no_effect.h"
-#include "raftd/spec/push.h"
-#include "raftd/spec/queues.h"
 
 static const uint64_t HANDLE_VERSION_MAX = UINT64_C(1) << 62;
 
@@ -66,26 +63,16 @@ void handle_ensure_reply(struct raftd *self, uint64_t ticket,
 
 /* Choose the node of a single replica. Returns 0, or an error with the reason in `problem`. */
 static int handle_ensure_place_one(struct raftd *self, const struct cluster_table *nodes,
-                                   bool grows, level_fn *need, struct founding *ret_founding,
-                                   struct buf *problem)
+                                   bool grows, struct founding *ret_founding, struct buf *problem)
 {
-    const struct cluster_node *first = cluster_table_find(nodes, CLUSTER_FOUNDER);
     *ret_founding = (struct founding){0};
-    if (first != NULL && catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_OLDEST) {
-        /* older releases look for a single replica only there */
-        ret_founding->founders.items[0] = (struct catalog_replica){first->node, 1, first->disk};
-        ret_founding->founders.count = !grows && !uuid_is_nil(&first->disk);
-        return 0;
-    }
-    int error =
-        need(self, CLUSTER_LEVEL_PLAN, "without node 1, a stream with one replica", problem);
     reconciler_found(raftd_reconciler(self), 1, &ret_founding->founders);
     ret_founding->grows = grows && ret_founding->founders.count != 0;
-    if (error == 0 && ret_founding->founders.count == 0 && first == NULL) {
+    if (ret_founding->founders.count == 0 && cluster_table_find(nodes, CLUSTER_FOUNDER) == NULL) {
         buf_append_text(problem, "no logd has started yet");
-        error = ERR_NO_QUORUM;
+        return ERR_NO_QUORUM;
     }
-    return error;
+    return 0;
 }
 
 static size_t machines_with_disk(const struct cluster_table *nodes)
@@ -107,8 +94,8 @@ static size_t machines_with_disk(const struct cluster_table *nodes)
 /* Choose the replicas of the stream that this request may create. A group or a promotion may
  * create dead-letter streams. `wanted` is their number; 0: the usual one. Returns 0, or an error
  * with the reason in `problem`. */
-static int handle_ensure_place(struct raftd *self, uint32_t wanted, level_fn *need,
-                               struct founding *ret_founding, struct buf *problem)
+static int handle_ensure_place(struct raftd *self, uint32_t wanted, struct founding *ret_founding,
+                               struct buf *problem)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
     *ret_founding = (struct founding){0};
@@ -132,7 +119,7 @@ static int handle_ensure_place(struct raftd *self, uint32_t wanted, level_fn *ne
         return ERR_NO_QUORUM;
     }
     bool grows = machines_with_disk(nodes) < CATALOG_REPLICAS_USUAL;
-    return handle_ensure_place_one(self, nodes, grows, need, ret_founding, problem);
+    return handle_ensure_place_one(self, nodes, grows, ret_founding, problem);
 }
 
 void handle_ensure_command(Railgun__CatalogEnsure *ensure, struct founding *founding,
@@ -179,9 +166,7 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
     size_t count = cluster_machines(nodes, NULL);
     if (wanted % 2 == 1 &&
         (wanted <= count || has_replicas(raftd_catalog(self), request, wanted))) {
-        return wanted == CATALOG_REPLICAS_MAX
-                   ? level_check(self, CLUSTER_LEVEL_PLAN, "replicas: 5", problem)
-                   : 0;
+        return 0;
     }
     buf_printf(problem, "replicas: %" PRIu64 " given; only 1%s possible", wanted,
                count >= CATALOG_REPLICAS_MAX     ? ", 3 or 5 are"
@@ -226,9 +211,13 @@ static bool may_create(const struct raftd *self, const struct ensure_request *re
     return makes_table;
 }
 
-/* Returns NULL if the request asks for no stream setting of level 7. */
-static const char *level_seven_feature(const struct ensure_request *request)
+/* Returns the feature of level 7 that the request asks for, as a text for people; or NULL. */
+static const char *level_seven_feature(const struct ensure_request *request,
+                                       const struct catalog_growth *growth)
 {
+    if (growth->has_push) {
+        return "adding partitions to a topic with a push";
+    }
     if (request->kind != SPEC_STREAM) {
         return NULL;
     }
@@ -239,86 +228,30 @@ static const char *level_seven_feature(const struct ensure_request *request)
 }
 
 int handle_ensure_prepare(struct raftd *self, const struct ensure_request *request,
-                          const struct ensure_decision *decision, level_fn *need,
-                          struct founding *ret_founding, struct buf *problem)
+                          const struct ensure_decision *decision, struct founding *ret_founding,
+                          struct buf *problem)
 {
-    int error =
-        spec_is_push(&request->wanted) ? need(self, CLUSTER_LEVEL_GROUPS, "a push", problem) : 0;
     bool creates = decision->action == ENSURE_DO_CREATE;
-    if (error == 0 && (creates || decision->action == ENSURE_DO_UPDATE)) {
-        error = catch_up_admit(claim_catch_up(raftd_claim(self)), request, creates, problem);
-    }
-    if (error == 0 && spec_push_has_headers(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_FOUR, "a push with headers", problem);
-    }
-    if (error == 0 && spec_uses_removal(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_FOUR,
-                     "a stream with table, per_key, refuse_when_full or remove_acked", problem);
-    }
-    if (error == 0 && spec_uses_mirrors(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_FOUR, "a mirror or a frozen stream", problem);
-    }
-    if (error == 0 && spec_is_mirror(&request->wanted) &&
-        strncmp(spec_text(&request->wanted, SPEC_STREAM_MIRROR_FROM), "tls:", 4) == 0) {
-        error = need(self, CLUSTER_LEVEL_FIVE, "a mirror from tls://", problem);
-    }
-    if (error == 0 && spec_has_long_filter(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_FIVE, "such a long filter", problem);
-    }
-    if (error == 0 && request->wanted.kind == SPEC_STREAM &&
-        request->wanted.numbers[SPEC_STREAM_RECOMPRESS] != 0) {
-        error = need(self, CLUSTER_LEVEL_FIVE, "a stream with recompress", problem);
-    }
-    if (error == 0 && request->wanted.kind == SPEC_STREAM &&
-        request->wanted.numbers[SPEC_STREAM_MIRROR_EXCLUDE] != 0) {
-        error = need(self, CLUSTER_LEVEL_FIVE, "mirror.exclude", problem);
-    }
-    if (error == 0 && spec_uses_keys(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
-    }
-    if (error == 0 && spec_has_crash_rules(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_FIVE, "on_crash or isolate", problem);
-    }
-    const char *setting = spec_gateway_new_setting(&request->wanted);
-    if (error == 0 && setting != NULL) {
-        error = need(self, CLUSTER_LEVEL_FIVE, setting, problem);
-    }
-    if (error == 0 && spec_uses_labels(&request->wanted)) {
-        error =
-            need(self, CLUSTER_LEVEL_GROUPS, "a specification with labels or subjects", problem);
-    }
-    if (error == 0 && request->wanted.kind == SPEC_STREAM &&
-        request->wanted.numbers[SPEC_STREAM_RETENTION] ==
-            RAILGUN__STREAM_SPEC__RETENTION__INTEREST) {
-        error = need(self, CLUSTER_LEVEL_GROUPS, "the retention interest", problem);
-    }
-    if (error == 0 && spec_uses_jobs(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_JOBS,
-                     request->kind == SPEC_STREAM ? "a stream with timers"
-                                                  : "a group with priorities or a rate",
-                     problem);
-    }
-    if (error == 0 && spec_uses_queues(request)) {
-        error = need(self, CLUSTER_LEVEL_QUEUES, "a queue or a binding", problem);
+    if (creates || decision->action == ENSURE_DO_UPDATE) {
+        int error = catch_up_admit(claim_catch_up(raftd_claim(self)), request, creates, problem);
+        if (error != 0) {
+            return error;
+        }
     }
     struct catalog_growth growth = catalog_topics_growth(raftd_catalog(self), request);
-    if (error == 0 && growth.has_push) {
-        error =
-            need(self, CLUSTER_LEVEL_SEVEN, "adding partitions to a topic with a push", problem);
+    const char *feature = level_seven_feature(request, &growth);
+    if (feature != NULL && level_need_seven(raftd_catalog(self), feature, problem) != 0) {
+        return ERR_UNSUPPORTED;
     }
-    if (error == 0 && growth.is_too_much) {
+    if (growth.is_too_much) {
         buf_append_text(problem, "with the topic's groups in its new partitions, there would be "
                                  "more groups than the cluster or the quota allows");
-        error = ERR_QUOTA;
-    }
-    if (error == 0 && level_seven_feature(request) != NULL) {
-        error = need(self, CLUSTER_LEVEL_SEVEN, level_seven_feature(request), problem);
+        return ERR_QUOTA;
     }
     uint32_t replicas = 0;
-    if (error == 0 && may_create(self, request, decision, &replicas)) {
-        error = handle_ensure_place(self, replicas, need, ret_founding, problem);
-    }
-    return error;
+    return may_create(self, request, decision, &replicas)
+               ? handle_ensure_place(self, replicas, ret_founding, problem)
+               : 0;
 }
 
 /* Returns an error, with the reason in `problem`, if the request was not answered or proposed. */
@@ -333,23 +266,12 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     struct ensure_decision decision;
     catalog_decide(raftd_catalog(self), request, &decision);
     catalog_dead_decide(raftd_catalog(self), request, &decision);
-    bool for_transactions = ensure->for_transactions;
-    ensure->has_for_transactions = 0; /* it does not belong into the log */
     bool adds_origins = decision.error == 0 && catalog_origins_are_new(raftd_catalog(self), request,
                                                                        ensure->ensure->origins);
-    if (!handle_ensure_may_change(self, request, &decision) && !for_transactions && !adds_origins) {
+    if (!handle_ensure_may_change(self, request, &decision) && !adds_origins) {
         handle_ensure_reply(self, ticket, &decision);
     } else {
-        if (for_transactions) { /* see to_raftd_raise_level in frontd */
-            bool names_level = request->kind == SPEC_EXCHANGE &&
-                               request->version >= CLUSTER_LEVEL_FOUR &&
-                               request->version <= CLUSTER_LEVEL_NEWEST;
-            uint32_t level = names_level ? (uint32_t) request->version : CLUSTER_LEVEL_GROUPS;
-            error = level_need(self, level, "this request", problem);
-        }
-        if (error == 0) {
-            error = handle_ensure_prepare(self, request, &decision, level_need, &founding, problem);
-        }
+        error = handle_ensure_prepare(self, request, &decision, &founding, problem);
         if (error == 0) {
             struct ensure_command command;
             handle_ensure_command(ensure, &founding, &command);
@@ -358,25 +280,6 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     }
     ensure_decision_release(&decision);
     return error;
-}
-
-/* Replicas of the catalogue with the previous release would not know these fields. */
-static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensure *ensure)
-{
-    uint32_t level = catalog_level(raftd_catalog(self));
-    if (ensure != NULL && ensure->stream != NULL && level < CLUSTER_LEVEL_FOUR) {
-        ensure->stream->has_restored_end = 0;
-    }
-    if (ensure != NULL && level < CLUSTER_LEVEL_FIVE) {
-        ensure->has_one_replica = 0;
-    }
-    if (ensure != NULL && level == CLUSTER_LEVEL_OLDEST) {
-        ensure->has_origin = 0;
-        ensure->origin.len = 0;
-        if (ensure->stream != NULL) {
-            ensure->stream->has_epochs_above = 0;
-        }
-    }
 }
 
 /* Without `at`, the other fields of a start position would be ignored. */
@@ -407,39 +310,52 @@ static int handle_ensure_check_effect(const struct raftd *self, const Railgun__E
                : 0;
 }
 
+/* Check the request's form and values. Applying the request must not do that: later versions may
+ * accept more, but a replay must decide the same. */
+static int handle_ensure_check(struct raftd *self, const Railgun__Ensure *ensure,
+                               const struct ensure_request *request, struct buf *problem)
+{
+    if (request->kind != SPEC_EXCHANGE && ensure->exchange != NULL) {
+        buf_append_text(problem, "exchange: the specification is for another kind");
+        return ERR_BAD_REQUEST;
+    }
+    if (request->version > HANDLE_VERSION_MAX) {
+        /* Refuse the highest number: the next change must be able to have a higher version. */
+        buf_printf(problem, "version: at most %" PRIu64, HANDLE_VERSION_MAX);
+        return ERR_BAD_REQUEST;
+    }
+    if (!catalog_origins_are_valid(ensure->origins)) {
+        buf_append_text(problem, "origins: at most 32 KiB of names, each with a space after it");
+        return ERR_BAD_REQUEST;
+    }
+    if (start_lacks_at(ensure->group_spec)) {
+        buf_append_text(problem, "start.at: missing; the other fields of start need it");
+        return ERR_BAD_CONFIG;
+    }
+    int error = spec_check(&request->wanted, problem);
+    if (error != 0) {
+        return error;
+    }
+    error = spec_mirror_check(request, problem);
+    if (error != 0) {
+        return error;
+    }
+    error = handle_ensure_check_replicas(self, request, problem);
+    if (error != 0) {
+        return error;
+    }
+    return handle_ensure_check_effect(self, ensure, request, problem);
+}
+
 int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
                        struct ensure_request *ret_request, struct buf *problem)
 {
     struct ensure_request request;
-    handle_ensure_limit_to_level(self, ensure->ensure);
     int error = ensure_read(ensure->namespace_, ensure->ensure, &request, problem);
     if (error != 0) {
         return error;
     }
-    if (request.kind != SPEC_EXCHANGE && ensure->ensure->exchange != NULL) {
-        buf_append_text(problem, "exchange: the specification is for another kind");
-        error = ERR_BAD_REQUEST;
-    } else if (request.version > HANDLE_VERSION_MAX) {
-        /* Refuse the highest number: the next change must be able to have a higher version. */
-        buf_printf(problem, "version: at most %" PRIu64, HANDLE_VERSION_MAX);
-        error = ERR_BAD_REQUEST;
-    } else if (!catalog_origins_are_valid(ensure->ensure->origins)) {
-        buf_append_text(problem, "origins: at most 32 KiB of names, each with a space after it");
-        error = ERR_BAD_REQUEST;
-    } else if (start_lacks_at(ensure->ensure->group_spec)) {
-        buf_append_text(problem, "start.at: missing; the other fields of start need it");
-        error = ERR_BAD_CONFIG;
-    }
-    /* Check this only here, not when it is applied: later versions may accept more, but a replay
-     * must decide the same. */
-    error = error != 0 ? error : spec_check(&request.wanted, problem);
-    error = error != 0 ? error : spec_mirror_check(&request, problem);
-    error = error != 0
-                ? error
-                : spec_gateway_check(catalog_level(raftd_catalog(self)), &request.wanted, problem);
-    error = error != 0 ? error : handle_ensure_check_replicas(self, &request, problem);
-    error =
-        error != 0 ? error : handle_ensure_check_effect(self, ensure->ensure, &request, problem);
+    error = handle_ensure_check(self, ensure->ensure, &request, problem);
     /* these two do not belong into the log */
     ensure->ensure->has_as_stored = ensure->ensure->has_scope = false;
     if (error != 0) {

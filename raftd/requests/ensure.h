@@ -4,7 +4,6 @@
 #define RAFTD_REQUESTS_ENSURE_H
 
 #include "raftd/requests/handle.h"
-#include "raftd/requests/level.h"
 
 /* The first replicas of a new stream, as in catalog_stream. Without founders, it is on node 1. */
 struct founding {
@@ -26,10 +25,10 @@ int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
 /* Must the request go into the log, if this is the decision now? */
 bool handle_ensure_may_change(const struct raftd *self, const struct ensure_request *request,
                               const struct ensure_decision *decision);
-/* If so: ask `need` for its levels, and choose nodes for the stream that it may create. */
+/* If so: check that the cluster admits it, and choose nodes for the stream that it may create. */
 int handle_ensure_prepare(struct raftd *self, const struct ensure_request *request,
-                          const struct ensure_decision *decision, level_fn *need,
-                          struct founding *ret_founding, struct buf *problem);
+                          const struct ensure_decision *decision, struct founding *ret_founding,
+                          struct buf *problem);
 /* The command borrows `ensure` and `founding`. */
 void handle_ensure_command(Railgun__CatalogEnsure *ensure, struct founding *founding,
                            struct ensure_command *ret_command);

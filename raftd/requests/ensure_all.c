@@ -1,5 +1,4 @@
-/* ensure_all: BUS_CATALOG_ENSURE_ALL. A dry run tries the command that a real run proposes. Must
- * never raise the level: that would be a change. */
+/* ensure_all: BUS_CATALOG_ENSURE_ALL. A dry run tries the command that a real run proposes. */
 #include "raftd/requests/ensure.h"
 
 #include "common/base/err.h"
@@ -9,8 +8,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "raftd/base/raftd.h"
-#include "raftd/spec/jobs.h"
-#include "raftd/spec/queues.h"
 
 enum { DIFFS_BYTES_MAX = 16 << 20 }; /* then the answer leaves them out, to fit into a frame */
 
@@ -28,7 +25,6 @@ struct parts {
     struct part *items;
     size_t count;
     bool has_errors;
-    bool needs_level_6;
     bool has_news; /* an object is missing, or gets a higher version */
 };
 
@@ -73,8 +69,8 @@ static bool part_prepare(struct raftd *self, struct part *part)
     const struct ensure_decision assumed = {.action = stored != NULL ? ENSURE_DO_UPDATE
                                                                      : ENSURE_DO_CREATE,
                                             .effective = keeps_dlq ? *stored : request->wanted};
-    part->change_error = handle_ensure_prepare(self, request, &assumed, level_check,
-                                               &part->founding, &part->problem);
+    part->change_error =
+        handle_ensure_prepare(self, request, &assumed, &part->founding, &part->problem);
     return request->version > version;
 }
 
@@ -92,8 +88,6 @@ static struct parts parts_read(struct raftd *self, struct span namespace_, struc
             part->error = handle_ensure_read(self, &part->message, &part->request, &part->problem);
         }
         parts.has_news |= part->error == 0 && part_prepare(self, part);
-        parts.needs_level_6 |=
-            spec_uses_jobs(&part->request.wanted) || spec_uses_queues(&part->request);
         parts.has_errors |= part->error != 0 || part->change_error != 0;
     }
     return parts;
@@ -159,24 +153,18 @@ int handle_ensure_all(struct raftd *self, struct call *call)
     LOCAL_SECRET(message);
     LOCAL_SECRET(field);
     int error = 0;
-    unsigned level = parts.needs_level_6 ? CLUSTER_LEVEL_JOBS : CLUSTER_LEVEL_FIVE;
-    bool has_level = catalog_level(raftd_catalog(self)) >= level;
     bool fits = catalog_steps_compress(parts_write(&parts, &message), &field) == 0 &&
                 raftd_log_takes(self, field.size);
     /* The command is tried when it is applied. A long trial before that could cost this node the
      * lead, and the command with it. */
-    bool goes_untried = !all.dry_run && has_level && fits && parts.has_news && !parts.has_errors;
+    bool goes_untried = !all.dry_run && fits && parts.has_news && !parts.has_errors;
     bool changes = goes_untried || parts_try(self, &parts, buf_span(&message), &steps);
-    if (changes && has_level && !fits) {
+    if (changes && !fits) {
         error = call_refuse(
             call, ERR_TOO_LARGE,
             "together, the changes take more than half of raftd's journal.file_bytes: split them");
     } else if (!changes || all.dry_run) {
         answer(self, call->ticket, &steps, false);
-    } else if (!has_level) {
-        buf_printf(&call->detail,
-                   "several changes at once need level %u: run `adminctl cluster upgrade`", level);
-        error = ERR_UNSUPPORTED;
     } else {
         raftd_propose(self, RAFTD_COMMAND(WITH(steps, binary_of(field.data, field.size))),
                       call->ticket, span_of("/steps"));

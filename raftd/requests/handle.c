@@ -4,10 +4,10 @@
 #include "common/base/err.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/scan.h"
+#include "raftd/base/level.h"
 #include "raftd/cluster/joining.h"
 #include "raftd/base/raftd.h"
 #include "raftd/base/to_leader.h"
-#include "raftd/requests/level.h"
 
 void handle_refuse(struct raftd *self, uint64_t ticket, int error, const char *detail)
 {
@@ -43,23 +43,28 @@ static int handle_join(struct raftd *self, struct call *call)
 static const struct {
     handle_fn *handle;
     const ProtobufCMessageDescriptor *type; /* NULL: the handler takes the bytes */
+    bool at_old_level;                      /* the leader need not wait for its raise to level 6 */
 } requests[] = {
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE] = {handle_ensure, &railgun__catalog_ensure__descriptor},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE] = {handle_delete, &railgun__catalog_delete__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE] = {handle_ensure, &railgun__catalog_ensure__descriptor,
+                                               false},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE] = {handle_delete, &railgun__catalog_delete__descriptor,
+                                               false},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_UNDELETE] = {handle_undelete,
-                                                 &railgun__catalog_undelete__descriptor},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK] = {handle_lock, &railgun__catalog_lock__descriptor},
+                                                 &railgun__catalog_undelete__descriptor, false},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK] = {handle_lock, &railgun__catalog_lock__descriptor,
+                                             false},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_REGISTER] = {handle_register,
-                                                 &railgun__catalog_register__descriptor},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER] = {handle_cluster, &railgun__cluster__descriptor},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS] = {handle_access, &railgun__access__descriptor},
+                                                 &railgun__catalog_register__descriptor, true},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER] = {handle_cluster, &railgun__cluster__descriptor,
+                                                true},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS] = {handle_access, &railgun__access__descriptor, false},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS] = {handle_replicas,
-                                                 &railgun__catalog_replicas__descriptor},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL] = {handle_ensure_all, NULL},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION] = {handle_revision, NULL},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_ROSTER] = {handle_roster, NULL},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN] = {handle_sign, NULL},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_JOIN] = {handle_join, NULL},
+                                                 &railgun__catalog_replicas__descriptor, false},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL] = {handle_ensure_all, NULL, false},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION] = {handle_revision, NULL, true},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_ROSTER] = {handle_roster, NULL, false},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN] = {handle_sign, NULL, true},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_JOIN] = {handle_join, NULL, true},
 };
 
 void handle_request(struct raftd *self, const struct bus_message *message)
@@ -70,9 +75,13 @@ void handle_request(struct raftd *self, const struct bus_message *message)
         handle_refuse(self, call.ticket, ERR_UNKNOWN_FRAME, NULL);
         return;
     }
+    if (!requests[row].at_old_level && level_is_old(raftd_catalog(self))) {
+        handle_refuse(self, call.ticket, ERR_OVERLOADED, "the cluster is being raised to level 6");
+        return;
+    }
     const ProtobufCMessageDescriptor *type = requests[row].type;
     int error = type != NULL ? scan_unpack(message->meta, type, NULL, &call.decoded) : 0;
-    if (call.decoded != NULL) { /* an older frontd passes on a client's bytes as they are */
+    if (call.decoded != NULL) { /* a client's unknown fields must not get into the log */
         scan_drop_unknown(call.decoded);
     }
     error = error != 0 ? error : requests[row].handle(self, &call);
@@ -120,7 +129,7 @@ void handle_outcome(struct raftd *self, uint64_t ticket, const struct catalog_ou
         break;
     case CATALOG_MODE:
     case CATALOG_AMENDMENT:
-        level_reply(self, ticket);
+        handle_mode_reply(self, ticket);
         break;
     case CATALOG_ROSTER:
         reply_revision(self, ticket);

@@ -69,6 +69,7 @@ handle_reply_fn handle_ensure_all_reply;
 handle_reply_fn handle_lock_reply;
 handle_reply_fn handle_undelete_reply;
 void handle_access_reply(struct raftd *self, uint64_t ticket);
+void handle_mode_reply(struct raftd *self, uint64_t ticket);
 void handle_register_reply(struct raftd *self, uint64_t ticket);
 
 /* --- the operations of BUS_CATALOG_CLUSTER; their table is in cluster.c --- */
@@ -96,10 +97,6 @@ handle_fn handle_note_restore;
 
 /* May a node answer this operation itself, if the catalogue has no leader? */
 bool handle_cluster_only_reads(uint32_t op);
-/* Handle a BUS_CATALOG_CLUSTER that is not simply passed to the leader. Returns false for
- * others. */
-bool handle_cluster_here(struct raftd *self, const struct bus_link *link,
-                         const struct bus_message *message);
 /* Answer a BUS_CATALOG_CLUSTER with this ClusterOk. */
 void handle_cluster_answer(struct raftd *self, uint64_t ticket, struct span meta);
 /* Append the streams that nobody can use while this node is down, as fields of a ClusterOk. */

@@ -3,8 +3,8 @@
 
 #include "common/base/err.h"
 #include "common/wire/scan.h"
+#include "raftd/base/level.h"
 #include "raftd/base/raftd.h"
-#include "raftd/requests/level.h"
 
 void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
 {
@@ -17,21 +17,11 @@ void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog
     raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK, buf_span(&meta));
 }
 
-/* A raftd stops at the lock of a field that it does not know. Later fields have higher numbers. */
-static uint32_t level_of_fields(enum spec_kind kind, uint64_t mask)
+/* Does the mask have a field that release 0.5.0 does not know? Its raftd would stop at such a lock.
+ * Later fields have higher numbers. */
+static bool has_field_of_level_seven(enum spec_kind kind, uint64_t mask)
 {
-    static const unsigned last_of_level[][CLUSTER_LEVEL_NEWEST - CLUSTER_LEVEL_OLDEST] = {
-        [SPEC_STREAM] = {SPEC_STREAM_RESTORING, SPEC_STREAM_SUBJECTS, SPEC_STREAM_MIRROR_SECRET,
-                         SPEC_STREAM_MIRROR_EXCLUDE, SPEC_STREAM_TRANSIENT},
-        [SPEC_GROUP] = {SPEC_GROUP_DLQ_BREAKER_MIN, SPEC_GROUP_LABELS, SPEC_GROUP_COPIED,
-                        SPEC_GROUP_ISOLATE, SPEC_GROUP_DLQ_READY_BELOW},
-    };
-    uint32_t level = CLUSTER_LEVEL_OLDEST;
-    while (level < CLUSTER_LEVEL_NEWEST &&
-           mask >> last_of_level[kind][level - CLUSTER_LEVEL_OLDEST] > 1) {
-        level++;
-    }
-    return level;
+    return mask >> (kind == SPEC_STREAM ? SPEC_STREAM_TRANSIENT : SPEC_GROUP_DLQ_READY_BELOW) > 1;
 }
 
 /* Check the form. Returns 0, or an error with its reason in `problem`. */
@@ -60,8 +50,8 @@ static int handle_lock_read(struct raftd *self, const Railgun__CatalogLock *requ
     error = lock_read(*ret_kind, what->paths, what->n_paths, &mask, &reason);
     if (error != 0) {
         buf_printf(problem, "paths: unknown field \"%s\"", reason);
-    } else {
-        error = level_need(self, level_of_fields(*ret_kind, mask), "a lock of this field", problem);
+    } else if (has_field_of_level_seven(*ret_kind, mask)) {
+        error = level_need_seven(raftd_catalog(self), "a lock of this field", problem);
     }
     return error;
 }

@@ -15,7 +15,6 @@
 #include "common/wire/scan.h"
 #include "raftd/catalog/lost_changes.h"
 #include "raftd/catalog/repair.h"
-#include "raftd/requests/level.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
@@ -67,7 +66,6 @@ static void put_nodes(struct buf *out, const struct catalog *catalog)
 
 struct telling {
     struct buf *out;
-    const char *remark;
     size_t count;
 };
 
@@ -76,7 +74,7 @@ static void put_change(void *ud, const struct lost_change *change)
     struct telling *self = ud;
     LOCAL_BUF(text);
     if (++self->count <= PAGE_MAX) {
-        buf_printf(&text, "%s%s", change->text, self->remark);
+        buf_append_text(&text, change->text);
         if (self->count == PAGE_MAX) {
             buf_append_text(&text, "; further changes are not shown");
         }
@@ -91,8 +89,7 @@ static bool has_lost_settings(struct raftd *self, const Railgun__CatalogReplicas
 {
     const struct catalog_stream *own =
         catalog_find_log_group(raftd_catalog(self), choice->log_group);
-    return own != NULL && choice->stream != NULL && choice->stream->version > own->version &&
-           catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_AMEND;
+    return own != NULL && choice->stream != NULL && choice->stream->version > own->version;
 }
 
 static void put_lost(struct raftd *self, const Railgun__Repair *repair, struct buf *out)
@@ -126,8 +123,7 @@ static int answer(struct raftd *self, const Railgun__Repair *repair, struct call
         put_streams(&meta, catalog, NULL, repair->after);
     } else if (saved != NULL) {
         if (repair->after == 0) {
-            bool is_low = catalog_level(catalog) < CLUSTER_LEVEL_AMEND;
-            struct telling telling = {&meta, is_low ? " (that may need level 6)" : "", 0};
+            struct telling telling = {&meta, 0};
             lost_changes_visit(&(struct lost_changes){catalog, saved, put_change, &telling});
         }
         put_streams(&meta, saved, catalog, repair->after);
@@ -154,12 +150,9 @@ static int take_settings(struct raftd *self, const Railgun__CatalogReplicas *cho
                                      WITH(stream_id, given->stream_id),
                                      WITH(version, given->version), .spec = given->spec};
     Railgun__CatalogAmendment amendment = {MESSAGE(catalog_amendment), .stream = &stream};
-    int error = level_need(self, CLUSTER_LEVEL_AMEND, "taking a replica's settings", &call->detail);
-    if (error == 0) {
-        (void) raftd_propose(self, RAFTD_COMMAND(.amendment = &amendment), call->ticket,
-                             span_of("replicas"));
-    }
-    return error;
+    (void) raftd_propose(self, RAFTD_COMMAND(.amendment = &amendment), call->ticket,
+                         span_of("replicas"));
+    return 0;
 }
 
 /* The stream gets the store's settings, groups and deletion before it gets the store's records. */
@@ -238,13 +231,8 @@ int handle_repair(struct raftd *self, struct call *call)
     bool chooses = repair->step == RAILGUN__REPAIR__STEP__CHOOSE;
     bool catches_up = repair->step == RAILGUN__REPAIR__STEP__CATCH_UP;
     bool changes = chooses || catches_up || repair->step == RAILGUN__REPAIR__STEP__GIVE_UP;
-    /* A lone node raises its level for the change only. In a cluster, older logds cannot report. */
-    bool is_alone = catalog_nodes(raftd_catalog(self)) == NULL;
-    int error = changes || !is_alone
-                    ? level_need(self, CLUSTER_LEVEL_REPAIR, "stream repair", &call->detail)
-                    : 0;
-    if (error != 0 || !changes) {
-        return error != 0 ? error : answer(self, repair, call);
+    if (!changes) {
+        return answer(self, repair, call);
     }
     if (!call->cluster->accept_loss) {
         return ERR_BAD_REQUEST;

@@ -13,7 +13,6 @@
 #include "raftd/base/to_leader.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
-#include "raftd/requests/level.h"
 
 /* May the stream do without a damaged replica? `before` has the nodes that should have one now, and
  * `nodes` the others. The reconciler then gives the stream a new replica. */
@@ -23,7 +22,7 @@ static int check_leaving(struct raftd *self, const Railgun__CatalogReplicas *req
     if (request->n_before != request->n_nodes + 1 || request->n_before < CATALOG_REPLICAS_USUAL) {
         return ERR_BAD_REQUEST; /* otherwise only raftd places replicas */
     }
-    bool may = catalog_level(catalog) >= CLUSTER_LEVEL_PLAN && !catalog_is_on_hold(catalog);
+    bool may = !catalog_is_on_hold(catalog);
     for (size_t i = 0; may && i < request->n_nodes; i++) {
         may = survey_can_take_replicas(raftd_survey(self), request->nodes[i]);
     }
@@ -124,8 +123,7 @@ static bool awaits_machines(const struct catalog *catalog, const struct catalog_
 {
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     const struct cluster_table *table = catalog_nodes(catalog);
-    return table != NULL && catalog_level(catalog) >= CLUSTER_LEVEL_FIVE &&
-           cluster_machines(table, NULL) < CATALOG_REPLICAS_USUAL &&
+    return table != NULL && cluster_machines(table, NULL) < CATALOG_REPLICAS_USUAL &&
            stream_wanted_nodes(stream, nodes) == 1 && catalog_stream_replicas_due(stream) > 1;
 }
 
@@ -146,10 +144,7 @@ static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
                            "was created with one replica");
         return ERR_BAD_REQUEST;
     }
-    int error = count != CATALOG_REPLICAS_USUAL
-                    ? level_need(self, CLUSTER_LEVEL_PLAN, "this number of nodes", detail)
-                    : 0;
-    error = error != 0 ? error : check_machines(table, request, detail);
+    int error = check_machines(table, request, detail);
     for (size_t i = 0; i < count && error == 0; i++) {
         error = check_node(self, request->nodes[i], detail);
     }
@@ -184,7 +179,7 @@ int handle_move(struct raftd *self, struct call *call)
         replicas.n_before = replicas.n_nodes = stream_wanted_nodes(stream, now);
         replicas.before = replicas.nodes = now;
     }
-    replicas.has_manual = catalog_level(catalog) >= CLUSTER_LEVEL_PLAN;
+    replicas.has_manual = true;
     replicas.manual = !request->automatic;
     /* if raftd_propose fails, it has answered with the error */
     (void) raftd_propose(self, RAFTD_COMMAND(.replicas = &replicas), call->ticket,
@@ -212,8 +207,6 @@ int handle_step_down(struct raftd *self, struct call *call)
     uint32_t before[CATALOG_REPLICAS_MAX];
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     int error = check_stream(catalog, stream, &call->detail);
-    error =
-        error != 0 ? error : level_check(self, CLUSTER_LEVEL_FIVE, "a step-down", &call->detail);
     if (error != 0) {
         return error;
     }

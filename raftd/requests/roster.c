@@ -9,8 +9,7 @@
 int handle_roster(struct raftd *self, struct call *call)
 {
     struct span roster = call->message->meta;
-    if (catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_FOUR ||
-        catalog_roster_view(roster).key.size == 0) {
+    if (catalog_roster_view(roster).key.size == 0) {
         return ERR_BAD_REQUEST;
     }
     ProtobufCBinaryData bytes = binary_of(roster.data, roster.size);

@@ -1,6 +1,7 @@
 /* status: the STATUS of BUS_CATALOG_CLUSTER: the nodes, and the health of the cluster. The
  * answer always comes from reports that were collected after the request. The leader gives it. If
- * there is none, or it does not answer, or its release knows no health, this node does. */
+ * there is none, or it does not answer, this node does. It also does while the level is old,
+ * because a leader of release 0.5.0 does not know that this node waits. */
 #include "raftd/requests/handle.h"
 
 #include "common/base/hash.h"
@@ -9,6 +10,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/report.view.h"
+#include "raftd/base/level.h"
 #include "raftd/join/hosts.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/health.h"
@@ -126,7 +128,7 @@ static void on_reports(void *ud, const struct reports *reports)
 static void on_leader(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct asker *self = ud;
-    if (outcome == BUS_OK && reply->status == 0 && cluster_ok_view(reply->meta).health.size != 0) {
+    if (outcome == BUS_OK && reply->status == 0) {
         bus_answer(self->bus, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, reply->meta);
         mem_free(self);
     } else {
@@ -139,8 +141,9 @@ int handle_status(struct raftd *self, struct call *call)
     struct asker *asker = MEM_NEW(struct asker);
     struct bus_outgoing out = {.type = call->message->type, .meta = call->message->meta};
     *asker = (struct asker){self, raftd_bus(self), call->ticket, call->cluster->with_daemons};
-    if (raftd_leads(self) || bus_request(leader_link(raftd_leader(self)), &out, LEADER_MS,
-                                         on_leader, asker, NULL) != 0) {
+    if (raftd_leads(self) || level_is_old(raftd_catalog(self)) ||
+        bus_request(leader_link(raftd_leader(self)), &out, LEADER_MS, on_leader, asker, NULL) !=
+            0) {
         survey_ask(raftd_survey(self), on_reports, asker);
     }
     return 0;

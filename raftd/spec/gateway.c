@@ -2,11 +2,8 @@
  * decisions are replayed. */
 #include "raftd/spec/gateway.h"
 
-#include "common/base/err.h"
-#include "common/base/label.h"
 #include "common/gateways/gateway_state.h"
-#include "common/gateways/jet_check.h"
-#include "common/wire/mode.h"
+#include "common/wire/old_levels.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
 
@@ -16,36 +13,6 @@ static const uint64_t FIELDS[] = {
     [SPEC_GROUP] = SPEC_BIT(SPEC_GROUP_GATEWAY) | SPEC_BIT(SPEC_GROUP_KEPT_WHILE_DELAYED),
     [SPEC_EXCHANGE] = 0,
 };
-
-int spec_gateway_check(uint32_t level, const struct spec *wanted, struct buf *problem)
-{
-    if (level >= CLUSTER_LEVEL_FIVE || (wanted->given & FIELDS[wanted->kind]) == 0) {
-        return 0;
-    }
-    buf_append_text(problem, "the fields of gateways need a newer frontd: use an upgraded node");
-    return ERR_UNSUPPORTED;
-}
-
-const char *spec_gateway_new_setting(const struct spec *wanted)
-{
-    bool is_group = wanted->kind == SPEC_GROUP;
-    if (wanted->kind == SPEC_EXCHANGE) {
-        return NULL;
-    }
-    struct gateway_state state = gateway_state_of_labels(
-        is_group ? GATEWAY_GROUP : GATEWAY_STREAM,
-        span_of(spec_text(wanted, is_group ? SPEC_GROUP_LABELS : SPEC_STREAM_LABELS)));
-    LOCAL_OBJECT(config);
-    if (!jet_object_read(&config, label_of(state.settings, JET_SETTING_CONFIG))) {
-        return NULL;
-    }
-    if (is_group && wanted->numbers[SPEC_GROUP_ACK_WAIT] == JET_SPEC_WAIT_MS_MAX &&
-        jet_ms(&config, "ack_wait") > JET_SPEC_WAIT_MS_MAX) {
-        return "an ack_wait above 7 days";
-    }
-    /* a mirror must not stop because of the others */
-    return spec_uses_mirrors(wanted) ? NULL : jet_setting_of_level_5(&config);
-}
 
 static void move_labels_to_fields(struct spec *self)
 {
@@ -79,8 +46,8 @@ void spec_gateway_decide(uint32_t level, const struct ensure_request *request,
                          uint64_t locked, struct ensure_decision *ret_decision)
 {
     struct ensure_request change = *request;
-    if (level < CLUSTER_LEVEL_FIVE) {
-        change.wanted.given &= ~FIELDS[request->kind]; /* as in a replica that does not know them */
+    if (old_rule_holds(OLD_GATEWAY_STATE_IN_LABELS, level)) {
+        change.wanted.given &= ~FIELDS[request->kind];
         spec_mirror_decide(&change, stream, current, version, locked, ret_decision);
         return;
     }

@@ -14,14 +14,6 @@ struct span spec_timers_of(const struct spec *self)
     return span_of(self->kind == SPEC_STREAM ? spec_text(self, SPEC_STREAM_TIMERS_OF) : "");
 }
 
-bool spec_uses_jobs(const struct spec *self)
-{
-    const uint64_t *values = self->numbers;
-    return self->kind == SPEC_GROUP ? (values[SPEC_GROUP_PRIORITIES] | values[SPEC_GROUP_WEIGHTS] |
-                                       values[SPEC_GROUP_RATE] | values[SPEC_GROUP_RATE_PER]) != 0
-                                    : spec_has_timers(self) || spec_timers_of(self).size != 0;
-}
-
 void spec_jobs_imply(struct spec *wanted)
 {
     if (spec_is_given(wanted, SPEC_GROUP_PRIORITIES)) {

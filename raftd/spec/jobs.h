@@ -7,8 +7,6 @@
 bool spec_has_timers(const struct spec *self);
 /* The stream whose timers this table holds; empty: it is no such table. */
 struct span spec_timers_of(const struct spec *self);
-/* Has it a setting that needs CLUSTER_LEVEL_JOBS? */
-bool spec_uses_jobs(const struct spec *self);
 /* For users, `priorities` and `weights` are one setting, and so are `rate` and `rate_per_ms`. A
  * request that gives only the first of them resets the second. */
 void spec_jobs_imply(struct spec *wanted);

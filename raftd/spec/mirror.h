@@ -11,7 +11,6 @@
 bool spec_is_mirror(const struct spec *self);
 bool spec_is_copied(const struct spec *self); /* a copy, or a copied group */
 bool spec_is_frozen(const struct spec *self);
-bool spec_uses_mirrors(const struct spec *self);
 
 /* Returns 0, or ERR_BAD_CONFIG with path and reason in `problem`. */
 int spec_mirror_check(const struct ensure_request *request, struct buf *problem);

@@ -17,25 +17,6 @@ size_t spec_bindings_size(const struct spec *self)
     return self->kind != SPEC_GROUP ? self->numbers[field] : 0;
 }
 
-bool spec_uses_queues(const struct ensure_request *request)
-{
-    const uint64_t *values = request->wanted.numbers;
-    uint64_t any = spec_bindings_size(&request->wanted);
-    switch (request->kind) {
-    case SPEC_STREAM:
-        any |= values[SPEC_STREAM_QUEUE] | values[SPEC_STREAM_TRANSIENT];
-        break;
-    case SPEC_GROUP:
-        any |= values[SPEC_GROUP_QUEUE] | values[SPEC_GROUP_DLQ_NOTE] |
-               values[SPEC_GROUP_DLQ_READY_BELOW];
-        break;
-    case SPEC_EXCHANGE:
-        any |= values[SPEC_EXCHANGE_GATEWAY];
-        break;
-    }
-    return any != 0 || request->has_condition;
-}
-
 bool spec_is_queues_group(const struct spec *stream, struct span group)
 {
     return stream->numbers[SPEC_STREAM_QUEUE] != 0 && span_is(group, "queue");

@@ -4,8 +4,6 @@
 
 #include "raftd/spec/ensure.h"
 
-/* Does the request need CLUSTER_LEVEL_QUEUES? */
-bool spec_uses_queues(const struct ensure_request *request);
 /* Is this the group with which the stream ends? */
 bool spec_is_queues_group(const struct spec *stream, struct span group);
 /* Why these settings do not go together; NULL: they do. */

@@ -283,33 +283,6 @@ bool spec_is_keyed(const struct spec *self)
            self->numbers[SPEC_GROUP_MODE] == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
 }
 
-bool spec_has_crash_rules(const struct spec *self)
-{
-    return self->kind == SPEC_GROUP &&
-           (self->numbers[SPEC_GROUP_ON_CRASH] != 0 || self->numbers[SPEC_GROUP_ISOLATE] != 0);
-}
-
-bool spec_has_long_filter(const struct spec *self)
-{
-    unsigned field = self->kind == SPEC_GROUP ? SPEC_GROUP_FILTER : SPEC_STREAM_MIRROR_STREAMS;
-    return self->kind != SPEC_EXCHANGE && key_filter_is_long(span_of(spec_text(self, field)));
-}
-
-bool spec_uses_keys(const struct spec *self)
-{
-    uint64_t waiting = self->numbers[SPEC_GROUP_MAX_WAITING];
-    return self->kind == SPEC_GROUP &&
-           (spec_is_keyed(self) || self->numbers[SPEC_GROUP_FILTER] != 0 ||
-            (waiting != 0 && waiting != SPEC_GROUP_MAX_WAITING_DEFAULT));
-}
-
-bool spec_uses_labels(const struct spec *self)
-{
-    return self->kind == SPEC_STREAM
-               ? self->numbers[SPEC_STREAM_LABELS] != 0 || self->numbers[SPEC_STREAM_SUBJECTS] != 0
-               : self->kind == SPEC_GROUP && self->numbers[SPEC_GROUP_LABELS] != 0;
-}
-
 bool spec_removes_by_key(const struct spec *self)
 {
     return self->kind == SPEC_STREAM &&

@@ -104,16 +104,9 @@ void spec_format(const struct spec *self, unsigned field, struct buf *out);
 int spec_check(const struct spec *self, struct buf *problem);
 
 bool spec_is_keyed(const struct spec *self);
-/* Is it a group with on_crash or isolate_ms, which need level 5? */
-bool spec_has_crash_rules(const struct spec *self);
-bool spec_has_long_filter(const struct spec *self); /* see key_filter.h */
-/* Is it a group that earlier releases would misread: keyed, or with a filter or max_waiting? */
-bool spec_uses_keys(const struct spec *self);
-/* Has it labels or subjects, which earlier releases would lose? */
-bool spec_uses_labels(const struct spec *self);
 /* Is it a table, or a compacted stream? */
 bool spec_removes_by_key(const struct spec *self);
-/* Is it a stream with a setting that needs level 4? */
+/* Is it a stream with table, per_key, refuse_when_full or remove_acked? */
 bool spec_uses_removal(const struct spec *self);
 /* Why these settings of a stream do not go together; NULL: they do. */
 const char *spec_removal_problem(const struct spec *self);

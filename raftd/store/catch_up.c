@@ -9,7 +9,6 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/scan.h"
 #include "raftd/base/holds.h"
-#include "raftd/base/level_need.h"
 #include "raftd/base/raftd.h"
 #include "raftd/catalog/lost_changes.h"
 #include "raftd/catalog/new_generation.h"
@@ -106,7 +105,6 @@ static int propose_skip(const struct catch_up *self, const struct catalog *catal
 
 struct proposing {
     const struct catch_up *catch_up;
-    struct buf *detail;
     bool has_begun;
     int error;
 };
@@ -122,9 +120,7 @@ static void propose_change(void *ud, const struct lost_change *change)
     int error = SCAN_UNPACK(change->command, railgun__catalog_command, &command);
     if (error == 0 && command->amendment != NULL && !self->has_begun) {
         self->has_begun = true;
-        error = level_need(raftd, CLUSTER_LEVEL_AMEND, "taking the store's newer catalogue",
-                           self->detail);
-        error = error == 0 ? propose_skip(self->catch_up, self->catch_up->saved, 0) : error;
+        error = propose_skip(self->catch_up, self->catch_up->saved, 0);
     }
     error = error == 0 ? raftd_propose_own(raftd, command) : error;
     self->error = error == ERR_AGAIN ? ERR_OVERLOADED : error;
@@ -132,7 +128,7 @@ static void propose_change(void *ud, const struct lost_change *change)
 
 int catch_up_propose(struct catch_up *self, uint64_t log_group, struct buf *detail)
 {
-    struct proposing proposing = {.catch_up = self, .detail = detail};
+    struct proposing proposing = {.catch_up = self};
     struct lost_changes changes = {raftd_catalog(self->raftd), NULL, propose_change, &proposing};
     proposing.error = catch_up_saved(self, &changes.saved, detail);
     if (changes.saved != NULL && log_group != 0) {
@@ -206,7 +202,7 @@ int catch_up_saved(struct catch_up *self, const struct catalog **ret_saved, stru
     return self->error == ERR_AGAIN ? ERR_OVERLOADED : ERR_TIER_UNAVAILABLE;
 }
 
-/* At an old level, a lone node cannot skip the numbers that it may have lost. */
+/* A lone node that was restored below level 6 has not skipped the numbers that it may have lost. */
 static bool repeats_numbers(const struct catalog *own, const struct catalog *saved)
 {
     const struct cluster_set_back *loss = &catalog_mode(own)->set_back;
@@ -256,12 +252,8 @@ static void note_restored(struct catch_up *self)
 {
     const struct catalog *catalog = raftd_catalog(self->raftd);
     if (self->skipped_to == 0) {
-        uint64_t margin =
-            catalog_level(catalog) >= CLUSTER_LEVEL_AMEND
-                ? CATALOG_GENERATION_MARGIN + entropy_u64() % CATALOG_GENERATION_MARGIN
-                : 0;
-        if (propose_mode(self, true) == 0 &&
-            (margin == 0 || propose_skip(self, catalog, margin) == 0)) {
+        uint64_t margin = CATALOG_GENERATION_MARGIN + entropy_u64() % CATALOG_GENERATION_MARGIN;
+        if (propose_mode(self, true) == 0 && propose_skip(self, catalog, margin) == 0) {
             self->skipped_to = catalog_next_log_group(catalog) + margin;
             self->proposed = catalog_revision(catalog);
         }

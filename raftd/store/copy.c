@@ -64,7 +64,7 @@ struct store_copy {
 
 /* --- the content --- */
 
-/* Groups follow their stream. Release 0.1.0 applies locks by name, so deleted streams have none. */
+/* Groups follow their stream. A restore applies locks by name, so deleted streams have none. */
 static void add_stream(const struct catalog_stream *stream, struct buf *out)
 {
     struct catalog_stream plain = *stream;

@@ -205,7 +205,6 @@ TEST_WITHIN(a_new_group_gets_no_position_of_a_lost_one_at_an_old_level, 300)
     play("tar --no-same-owner -mxJf tests/compat/80771a3/data.tar.xz -C $a", SNAPSHOTS
          "$A stream ensure s; $A pub s 1; ship; snapshot old; up $A; take; "
          "$A group ensure s lost; $A pub s 2; $A consume s -g lost -n 1; ship; put_back old; "
-         "$ctl --timeout 1s --dir $a group ensure s new && exit 1; "
          "$A stream repair --all --accept-loss; $A group ensure s new; "
          "is 1 $A consume s -g new -n 1; is 2 $A consume s -g lost -n 1");
 }

@@ -29,6 +29,13 @@ void command_bootstrap(struct buf *out, uint8_t cluster)
     scan_pack(out, &command.base);
 }
 
+void command_level(struct buf *out, uint32_t level)
+{
+    size_t change = pb_begin(out, CATALOG_COMMAND__MODE);
+    pb_append_varint(out, CATALOG_MODE_CHANGE__LEVEL, level);
+    pb_end(out, change);
+}
+
 static void pack_ensure_in(struct buf *out, const char *namespace_, Railgun__Ensure *ensure,
                            uint8_t id)
 {

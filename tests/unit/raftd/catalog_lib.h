@@ -13,6 +13,7 @@
 /* `drained`: as in ClusterCommand */
 void command_drain(struct buf *out, uint32_t node, uint64_t drained);
 void command_bootstrap(struct buf *out, uint8_t cluster);
+void command_level(struct buf *out, uint32_t level);
 void command_ensure_stream(struct buf *out, const char *name, uint64_t version,
                            const char *description, uint8_t id);
 void command_ensure_group(struct buf *out, const char *stream, const char *group, uint64_t version,

@@ -206,7 +206,7 @@ TEST(a_copy_in_which_streams_have_swapped_their_names_removes_nothing)
     struct catalog *behind = catalog_new(forbid_removal, NULL);
     LOCAL_BUF(command);
     VIEW_WRITE(&command, catalog_command,
-               WITH_MESSAGE(mode, catalog_mode_change, .level = CLUSTER_LEVEL_FIVE));
+               WITH_MESSAGE(mode, catalog_mode_change, .level = CLUSTER_LEVEL_SIX));
     ck_assert_int_eq(apply_and_reset(leader, &command), 0);
     for (uint8_t i = 0; i < 2; i++) {
         command_ensure_stream(&command, names[i], 1, "", (uint8_t) (i + 1));

@@ -1,5 +1,4 @@
 /* The gateways' state in the decisions of each level. */
-#include "common/wire/mode.h"
 #include "raftd/spec/gateway.h"
 #include "tests/lib/test.h"
 
@@ -22,21 +21,21 @@ static void expect_after(uint32_t level, const Railgun__StreamSpec *change, cons
     spec_release(&stored);
 }
 
-TEST(below_level_5_a_replica_decides_about_labels_like_the_previous_release)
+TEST(below_level_5_a_replica_keeps_the_labels_and_ignores_the_fields)
 {
     Railgun__StreamSpec change = RAILGUN__STREAM_SPEC__INIT;
     change.labels = (char[]){"c=d"};
     change.has_partitions = true;
     change.partitions = 4;
-    expect_after(CLUSTER_LEVEL_FOUR, &change, "c=d", 0);
+    expect_after(4, &change, "c=d", 0);
 }
 
 TEST(from_level_5_on_any_change_moves_old_labels_to_fields)
 {
     Railgun__StreamSpec change = RAILGUN__STREAM_SPEC__INIT;
-    expect_after(CLUSTER_LEVEL_FIVE, &change, "a=b", 3);
+    expect_after(5, &change, "a=b", 3);
     change.labels = (char[]){"c=d"};
-    expect_after(CLUSTER_LEVEL_FIVE, &change, "c=d", 3);
-    change.labels = (char[]){"kafka.partitions=4\na=b"}; /* frontd has not heard of the level yet */
-    expect_after(CLUSTER_LEVEL_FIVE, &change, "a=b", 4);
+    expect_after(5, &change, "c=d", 3);
+    change.labels = (char[]){"kafka.partitions=4\na=b"};
+    expect_after(5, &change, "a=b", 4);
 }

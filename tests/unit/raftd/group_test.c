@@ -271,7 +271,7 @@ static bool grow(void)
             nodes[i].is_open ? catalog_log_id(nodes[i].parts.log).incarnation : 0;
     }
     (void) replica_members(catalog_log_replica(node->parts.log), &now);
-    voters_choose(&table, 2, &now, states, &target);
+    voters_choose(&table, &now, states, &target);
     unsigned voters = 0;
     for (unsigned i = 0; i < target.count; i++) {
         voters += (target.member[i].set & RAFT_VOTER) != 0;

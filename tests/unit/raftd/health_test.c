@@ -32,7 +32,6 @@ struct world {
     uint32_t catalog_leader;
     struct fake {
         bool is_down;
-        bool is_old;
         bool is_drained;
         const char *states[DAEMONS]; /* NULL: ready */
         struct buf more[DAEMONS];    /* further fields of the DaemonReport */
@@ -91,6 +90,8 @@ static void world_begin(struct world *self)
     command_bootstrap(&command, 1);
     ck_assert_int_eq(apply(self->catalog, &command), 0);
     buf_reset(&command);
+    command_level(&command, CLUSTER_LEVEL_SIX);
+    ck_assert_int_eq(apply_and_reset(self->catalog, &command), 0);
     command_ensure_stream(&command, "orders", 1, "", 1);
     ck_assert_int_eq(apply(self->catalog, &command), 0);
     for (uint32_t node = 1; node <= NODES; node++) {
@@ -160,7 +161,7 @@ static void collect(struct world *self)
         report->node = node;
         report->is_up = !self->nodes[node].is_down;
         report->is_drained = self->nodes[node].is_drained;
-        if (report->is_up && !self->nodes[node].is_old) {
+        if (report->is_up) {
             put_report(self, node, &report->message);
         }
     }
@@ -511,23 +512,19 @@ TEST_WITH(world, a_stream_goes_on_while_only_the_raftd_of_its_leader_is_down)
     lose(world, 2, RAFTD);
     world->reporter = 1;
     world->leader = 2;
-    world->caught_up = 1;
-    world->nodes[3].is_old = true;
+    world->caught_up = 1 | 4; /* the nodes 1 and 3 */
     ck_assert_str_eq(health(world), "degraded daemon_down:2");
 }
 
-TEST_WITH(world, nodes_of_an_older_release_are_healthy_while_others_reach_their_daemons)
+TEST_WITH(world, below_level_6_the_cluster_is_down_and_says_how_to_raise_the_level)
 {
-    world->nodes[2].is_old = world->nodes[3].is_old = true;
-    world->reporter = 1;
-    world->leader = 2;
-    world->caught_up = 1;
-    ck_assert_str_eq(health(world), "ok");
-    world->caught_up = 0;
-    ck_assert_str_eq(health(world), "degraded replica_behind:1");
-    world->caught_up = 1;
-    lose(world, 3, LOGD);
-    ck_assert_str_eq(health(world), "degraded daemon_down:3 replica_missing:3");
+    catalog_destroy(&world->catalog);
+    world->catalog = catalog_bootstrapped();
+    for (uint32_t node = 1; node <= NODES; node++) {
+        put_node(world->catalog, node);
+    }
+    ck_assert_str_eq(health(world), "no quorum old_level:0");
+    ck_assert(says(world, "adminctl cluster upgrade"));
 }
 
 TEST_WITH(world, a_node_may_stop_only_if_the_other_voters_are_caught_up)
@@ -648,7 +645,6 @@ TEST_WITH(world, a_node_is_not_removed_while_it_may_have_the_last_copy_of_upload
                               state == WAITS);
         collect(world);
         plan_io_read(&plan, world->catalog, world->reports, 0);
-        plan.is_old_level = false;
         plan.nodes[3].is_removing = true;
         ck_assert_int_eq(plan_forgets(&plan, &plan.nodes[3]), state == EMPTY);
     }
@@ -665,7 +661,6 @@ TEST_WITH(world, a_node_is_not_removed_because_all_answers_about_it_are_late)
         collect(world);
         world->reports->nodes[3].has_session = has_session;
         plan_io_read(&plan, world->catalog, world->reports, 0);
-        plan.is_old_level = false;
         plan.nodes[3].is_removing = true;
         ck_assert_int_eq(plan_forgets(&plan, &plan.nodes[3]), !has_session);
     }

@@ -56,21 +56,18 @@ static struct catalog *recovered(struct catalog_known known)
     return catalog;
 }
 
-TEST(a_copy_rate_is_ignored_below_level_5_as_older_nodes_do)
+TEST(a_copy_rate_is_copied_with_the_catalogue)
 {
     LOCAL_BUF(bytes);
     struct catalog *catalog CLOSED_BY(catalog_destroy) = old_catalog();
-    for (uint32_t level = CLUSTER_LEVEL_FOUR; level <= CLUSTER_LEVEL_FIVE; level++) {
-        size_t change = pb_begin(&bytes, CATALOG_COMMAND__MODE);
-        pb_append_varint(&bytes, CATALOG_MODE_CHANGE__LEVEL, level);
-        cluster_settings_write(&(struct cluster_settings){.copy_rate = CLUSTER_COPY_RATE_MAX},
-                               CATALOG_MODE_CHANGE__SETTINGS, &bytes);
-        pb_end(&bytes, change);
-        run(catalog, &bytes);
-        struct catalog *copied CLOSED_BY(catalog_destroy) = catalog_clone(catalog);
-        ck_assert_uint_eq(catalog_mode(copied)->settings.copy_rate,
-                          level == CLUSTER_LEVEL_FIVE ? CLUSTER_COPY_RATE_MAX : 0);
-    }
+    size_t change = pb_begin(&bytes, CATALOG_COMMAND__MODE);
+    pb_append_varint(&bytes, CATALOG_MODE_CHANGE__LEVEL, CLUSTER_LEVEL_SIX);
+    cluster_settings_write(&(struct cluster_settings){.copy_rate = CLUSTER_COPY_RATE_MAX},
+                           CATALOG_MODE_CHANGE__SETTINGS, &bytes);
+    pb_end(&bytes, change);
+    run(catalog, &bytes);
+    struct catalog *copied CLOSED_BY(catalog_destroy) = catalog_clone(catalog);
+    ck_assert_uint_eq(catalog_mode(copied)->settings.copy_rate, CLUSTER_COPY_RATE_MAX);
 }
 
 TEST(the_level_rises_only_by_its_command_and_is_saved_and_copied)
@@ -79,9 +76,6 @@ TEST(the_level_rises_only_by_its_command_and_is_saved_and_copied)
     struct catalog_outcome outcome;
     struct catalog *catalog = old_catalog();
     ck_assert_uint_eq(catalog_level(catalog), 2);
-    catalog_pack_state(catalog, &bytes);
-    ck_assert_ptr_null(pb_find_bytes(buf_span(&bytes), CATALOG_STATE__MODE).data);
-    buf_reset(&bytes);
     command_mode(&bytes, CATALOG_MODE_CHANGE__LEVEL, CLUSTER_LEVEL_NEWEST + 1);
     ck_assert_int_eq(
         catalog_apply(catalog, catalog_revision(catalog) + 1, buf_span(&bytes), &outcome),
@@ -115,7 +109,7 @@ TEST(a_new_generation_skips_all_known_numbers_and_is_on_hold_without_lost_nodes_
     ck_assert_uint_eq(catalog_nodes(catalog)->token_count, 0);
     ck_assert_uint_eq(catalog_nodes(catalog)->next_node, 7);
     ck_assert_uint_gt(catalog_revision(catalog), KNOWN);
-    ck_assert(mode->level == 3 && mode->is_on_hold && mode->generation == 77);
+    ck_assert(mode->level == CLUSTER_LEVEL_SIX && mode->is_on_hold && mode->generation == 77);
 
     command_ensure_stream(&command, "new", 1, "", 2);
     run(catalog, &command);

@@ -299,17 +299,6 @@ TEST_WITH(site, nothing_moves_while_the_cluster_is_on_hold)
     ck_assert(!plan_forgets(&site->plan, &site->results[4]));
 }
 
-TEST_WITH(site, below_level_3_only_missing_replicas_are_added)
-{
-    add_nodes(site, 5);
-    add_streams(site, 20, "012", GB)->nodes[0] = PLAN_GONE;
-    add_streams(site, 1, "0", GB)->due = 3;
-    site->input.is_old_level = true;
-    ck_assert_uint_eq(settle(site), 2);
-    set_up(site, 1, false);
-    ck_assert_uint_eq(pass(site, 2 * REPAIR_AFTER), 0);
-}
-
 /* --- numbers and zones --- */
 
 TEST_WITH(site, a_stream_grows_to_five_replicas_and_shrinks_to_three)
@@ -522,11 +511,9 @@ TEST_WITH(site, a_larger_disk_gets_more_replicas)
     ck_assert_uint_ge(site->results[7].replicas, 56);
 }
 
-TEST_WITH(site, balancing_skips_streams_that_are_manual_or_not_whole_or_single_below_level_5)
+TEST_WITH(site, balancing_skips_streams_that_are_manual_or_not_whole)
 {
     add_nodes(site, 8);
-    add_streams(site, 10, "0", GB);
-    site->input.keeps_singles = true;
     add_streams(site, 10, "013", GB);
     add_streams(site, 10, "014", GB);
     for (int i = 0; i < 10; i++) {

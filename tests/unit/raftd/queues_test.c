@@ -89,7 +89,7 @@ static struct catalog *with_queue(void)
     LOCAL_BUF(command);
     struct catalog *catalog = catalog_bootstrapped();
     VIEW_WRITE(&command, catalog_command,
-               WITH_MESSAGE(mode, catalog_mode_change, .level = CLUSTER_LEVEL_QUEUES));
+               WITH_MESSAGE(mode, catalog_mode_change, .level = CLUSTER_LEVEL_SIX));
     ck_assert_int_eq(apply(catalog, &command), 0);
     put_both(catalog, OF(STREAM, "q", STREAM(.queue = true)),
              OF(GROUP, "q", GROUP("queue", .queue = true)));

@@ -57,7 +57,7 @@ static struct catalog *at_level_6(void)
     LOCAL_BUF(command);
     struct catalog *catalog = catalog_bootstrapped();
     VIEW_WRITE(&command, catalog_command,
-               WITH_MESSAGE(mode, catalog_mode_change, .level = CLUSTER_LEVEL_JOBS));
+               WITH_MESSAGE(mode, catalog_mode_change, .level = CLUSTER_LEVEL_SIX));
     ck_assert_int_eq(apply(catalog, &command), 0);
     return catalog;
 }

@@ -10,28 +10,22 @@ enum { MANY = 8 };
 
 struct group {
     struct cluster_table nodes;
-    uint32_t level;
     struct raft_members members;
     enum voters_state states[CLUSTER_NODES_MAX];
 };
 
-/* Returns a group with a founder that votes. At level 2, the other nodes learn. The next call
- * replaces it. */
-static struct group *group_of(uint32_t count, uint32_t level)
+/* Returns a group with a founder that votes. The next call replaces it. */
+static struct group *group_of(uint32_t count)
 {
     static struct group group;
     memset(&group, 0, sizeof(group));
     group.nodes.node_count = count;
     group.nodes.next_node = count + 1;
-    group.level = level;
     for (uint32_t i = 0; i < count; i++) {
         group.nodes.nodes[i].node = i + 1;
         group.nodes.nodes[i].incarnation = 1;
-        if (i == 0 || level == 2) {
-            (void) raft_members_put(&group.members, (struct raft_id){i + 1, 1},
-                                    i == 0 ? RAFT_VOTER : RAFT_LEARNER, i == 0);
-        }
     }
+    (void) raft_members_put(&group.members, (struct raft_id){1, 1}, RAFT_VOTER, 1);
     return &group;
 }
 
@@ -55,7 +49,7 @@ static const char *voters(struct group *self)
     struct raft_members next;
     size_t size = 0;
     for (int i = 0; i < MANY; i++) {
-        voters_choose(&self->nodes, self->level, &self->members, self->states, &next);
+        voters_choose(&self->nodes, &self->members, self->states, &next);
         check_step(&self->members, &next);
         self->members = next;
     }
@@ -71,25 +65,25 @@ static const char *voters(struct group *self)
 
 TEST(three_nodes_vote_if_there_are_three)
 {
-    ck_assert_str_eq(voters(group_of(2, 2)), "1");
-    ck_assert_str_eq(voters(group_of(2, 3)), "1");
-    ck_assert_str_eq(voters(group_of(3, 3)), "1 2 3");
-    ck_assert_str_eq(voters(group_of(8, 3)), "1 2 3");
+    ck_assert_str_eq(voters(group_of(2)), "1");
+    ck_assert_str_eq(voters(group_of(3)), "1 2 3");
+    ck_assert_str_eq(voters(group_of(8)), "1 2 3");
 }
 
-TEST(at_level_2_all_other_nodes_learn_until_the_upgrade)
+/* At level 2, all nodes were in the group. */
+TEST(learners_of_old_data_leave_the_group)
 {
-    struct group *group = group_of(15, 2);
-    ck_assert_str_eq(voters(group), "1 2 3");
-    ck_assert_uint_eq(group->members.count, 15);
-    group->level = 3;
+    struct group *group = group_of(15);
+    for (uint32_t node = 2; node <= 15; node++) {
+        (void) raft_members_put(&group->members, (struct raft_id){node, 1}, RAFT_LEARNER, 0);
+    }
     ck_assert_str_eq(voters(group), "1 2 3 4 5");
     ck_assert_uint_eq(group->members.count, 5);
 }
 
 TEST(five_of_a_thousand_nodes_vote_and_are_spread_over_the_zones)
 {
-    struct group *group = group_of(CLUSTER_NODES_MAX, 3);
+    struct group *group = group_of(CLUSTER_NODES_MAX);
     ck_assert_str_eq(voters(group), "1 2 3 4 5");
     for (size_t i = 0; i < CLUSTER_NODES_MAX; i++) {
         group->nodes.nodes[i].zone[0] = (char) ('a' + i / 400);
@@ -104,7 +98,7 @@ TEST(five_of_a_thousand_nodes_vote_and_are_spread_over_the_zones)
 
 TEST(a_drained_voter_is_replaced_by_a_node_that_is_not_drained)
 {
-    struct group *group = group_of(5, 3);
+    struct group *group = group_of(5);
     ck_assert_str_eq(voters(group), "1 2 3");
     group->nodes.nodes[1].drained = CLUSTER_DRAINED;
     group->nodes.nodes[3].drained = CLUSTER_DRAINED;
@@ -115,7 +109,7 @@ TEST(a_drained_voter_is_replaced_by_a_node_that_is_not_drained)
 
 TEST(zones_never_make_a_majority_of_voters_that_are_down)
 {
-    struct group *group = group_of(9, 3);
+    struct group *group = group_of(9);
     ck_assert_str_eq(voters(group), "1 2 3 4 5");
     group->nodes.node_count = 8;
     group->nodes.nodes[3].zone[0] = 'b';
@@ -126,7 +120,7 @@ TEST(zones_never_make_a_majority_of_voters_that_are_down)
 
 TEST(a_node_that_is_down_does_not_become_a_voter)
 {
-    struct group *group = group_of(3, 3);
+    struct group *group = group_of(3);
     group->states[2] = VOTERS_DOWN;
     /* with two voters, the loss of either would stop the group */
     ck_assert_str_eq(voters(group), "1");
@@ -136,7 +130,7 @@ TEST(a_node_that_is_down_does_not_become_a_voter)
 
 TEST(a_lost_voter_is_replaced_if_another_node_is_up)
 {
-    struct group *group = group_of(4, 3);
+    struct group *group = group_of(4);
     group->states[3] = VOTERS_DOWN;
     ck_assert_str_eq(voters(group), "1 2 3");
     group->states[0] = VOTERS_DOWN;
@@ -182,15 +176,15 @@ static struct group *on_machines(struct group *group, const char *machines)
 
 TEST(voters_count_machines_from_three_machines_on)
 {
-    ck_assert_str_eq(voters(on_machines(group_of(3, 5), "aaa")), "1 2 3");
-    ck_assert_str_eq(voters(on_machines(group_of(4, 5), "aaab")), "1 2 4");
-    ck_assert_str_eq(voters(on_machines(group_of(9, 5), "aaabbbcde")), "1 4 7");
-    ck_assert_str_eq(voters(on_machines(group_of(10, 5), "aabcdefghi")), "1 3 4 5 6");
+    ck_assert_str_eq(voters(on_machines(group_of(3), "aaa")), "1 2 3");
+    ck_assert_str_eq(voters(on_machines(group_of(4), "aaab")), "1 2 4");
+    ck_assert_str_eq(voters(on_machines(group_of(9), "aaabbbcde")), "1 4 7");
+    ck_assert_str_eq(voters(on_machines(group_of(10), "aabcdefghi")), "1 3 4 5 6");
 }
 
 TEST(the_first_of_two_machines_gets_the_majority_back)
 {
-    struct group *group = on_machines(group_of(5, 5), "abbba");
+    struct group *group = on_machines(group_of(5), "abbba");
     group->states[4] = VOTERS_LOST;
     ck_assert_str_eq(voters(group), "1 2 3");
     group->states[4] = VOTERS_UP;
@@ -199,7 +193,7 @@ TEST(the_first_of_two_machines_gets_the_majority_back)
 
 TEST(the_vote_of_a_lost_node_goes_to_no_machine_that_has_one)
 {
-    struct group *group = on_machines(group_of(6, 5), "aabbcc");
+    struct group *group = on_machines(group_of(6), "aabbcc");
     ck_assert_str_eq(voters(group), "1 3 5");
     group->states[4] = VOTERS_LOST;
     ck_assert_str_eq(voters(group), "1 3 6");
@@ -209,7 +203,7 @@ TEST(the_vote_of_a_lost_node_goes_to_no_machine_that_has_one)
 
 TEST(voters_on_one_machine_stay_until_other_machines_are_up)
 {
-    struct group *group = group_of(9, 5);
+    struct group *group = group_of(9);
     ck_assert_str_eq(voters(group), "1 2 3 4 5");
     group->states[3] = group->states[4] = VOTERS_DOWN;
     ck_assert_str_eq(voters(on_machines(group, "aaabcaaaa")), "1 2 4");

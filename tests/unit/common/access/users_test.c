@@ -235,35 +235,11 @@ TEST(level_2_has_room_for_as_many_users_as_older_releases)
     for (unsigned i = 0; result == 0; i++) {
         (void) snprintf(name, sizeof(name), "user-%u", i);
         buf_reset(&out);
-        result = users_decide(users, &access, 1, CLUSTER_LEVEL_OLDEST, &out, &detail);
+        result = users_decide(users, &access, 1, 2, &out, &detail);
         result = result != 0 ? result : users_apply(users, buf_span(&out));
     }
     ck_assert_int_eq(result, ERR_QUOTA);
     ck_assert_uint_eq(users_count(users), 1000);
     ck_assert_ptr_nonnull(strstr(detail, "1,000 users"));
-    ck_assert_int_eq(users_decide(users, &access, 1, CLUSTER_LEVEL_GROUPS, &out, &detail), 0);
-}
-
-TEST(the_verifiers_of_scram_are_kept_only_at_level_4)
-{
-    uint8_t bytes[SCRAM_VERIFIERS_SIZE] = {0};
-    char *roles[] = {TEXT("read")};
-    Railgun__UserToken token = RAILGUN__USER_TOKEN__INIT;
-    Railgun__Access access = RAILGUN__ACCESS__INIT;
-    token.token_id = TEXT("abcdefgh");
-    token.has_hash = token.has_scram = 1;
-    token.hash = (ProtobufCBinaryData){TOKEN_HASH_SIZE, bytes};
-    token.scram = (ProtobufCBinaryData){sizeof(bytes), bytes};
-    access.op = RAILGUN__ACCESS__OP__ADD_USER;
-    access.user = access.namespace_ = TEXT("ann");
-    access.roles = roles;
-    access.n_roles = 1;
-    access.token = &token;
-    for (uint32_t level = CLUSTER_LEVEL_OLDEST; level <= CLUSTER_LEVEL_FOUR; level++) {
-        struct users *users CLOSED_BY(users_destroy) = users_new();
-        struct buf out CLOSED_BY(buf_release) = {0};
-        ck_assert_int_eq(users_decide(users, &access, 1, level, &out, &detail), 0);
-        ck_assert_int_eq(users_apply(users, buf_span(&out)), 0);
-        ck_assert_int_eq(users_at(users, 0)->tokens[0]->has_scram, level == CLUSTER_LEVEL_FOUR);
-    }
+    ck_assert_int_eq(users_decide(users, &access, 1, 3, &out, &detail), 0);
 }

@@ -75,10 +75,15 @@ static void foreign_expect(struct foreign *self, uint64_t malformed, uint64_t st
     run_through(self->pair.loop, &self->pair.client);
 }
 
+static uint32_t hello_level = BUS_LEVEL_MIN;
+
 static size_t make_hello(uint8_t *out, size_t capacity, const char *name, uint64_t session)
 {
-    struct bus_hello hello = {
-        .epoch = 5, .window_bytes = 1000000, .window_messages = 1000, .message_bytes_max = 1000000};
+    struct bus_hello hello = {.epoch = 5,
+                              .window_bytes = 1000000,
+                              .window_messages = 1000,
+                              .message_bytes_max = 1000000,
+                              .level = hello_level};
     struct buf meta = {0};
     (void) snprintf(hello.name, sizeof(hello.name), "%s", name);
     bus_hello_write(&hello, &meta);
@@ -198,8 +203,7 @@ TEST(a_daemon_below_the_required_level_loses_its_session_and_gets_no_other)
     ck_assert_uint_eq(bus_link_level(self.pair.server.link), BUS_LEVEL);
     ck_assert_str_eq(bus_link_version(self.pair.client.link), RAILGUN_VERSION);
     foreign_greet(&self, "older", 7);
-    ck_assert_uint_eq(bus_link_level(self.pair.server.link), 2);
-    ck_assert_str_eq(bus_link_version(self.pair.server.link), "0.1.0");
+    ck_assert_uint_eq(bus_link_level(self.pair.server.link), BUS_LEVEL_MIN);
 
     bus_require_level(self.pair.server.bus, BUS_LEVEL);
     ck_assert_int_eq(foreign_receive(&self).kind, BUS_KIND_BYE);
@@ -207,6 +211,18 @@ TEST(a_daemon_below_the_required_level_loses_its_session_and_gets_no_other)
     ck_assert_int_eq(foreign_receive(&self).status, ERR_VERSION);
     run_through(self.pair.loop, &self.pair.client);
     ck_assert_uint_eq(self.pair.client.downs, 0);
+    foreign_close(&self);
+}
+
+TEST(a_daemon_below_level_6_never_gets_a_session)
+{
+    struct foreign self = {0};
+    uint8_t frame[200];
+    foreign_open(&self, NULL);
+    for (hello_level = 0; hello_level < BUS_LEVEL_MIN; hello_level++) {
+        foreign_send(&self, frame, make_hello(frame, sizeof(frame), "older", 7 + hello_level), 0);
+        ck_assert_int_eq(foreign_receive(&self).status, ERR_VERSION);
+    }
     foreign_close(&self);
 }
 

@@ -824,7 +824,7 @@ TEST(a_large_meta_arrives_in_pieces_with_any_body)
     two.server.side.on_message = check_parts;
     two.server.side.ud = sent;
     two_open(&two, "127.0.0.1");
-    ck_assert(two.client.side.link->path.splits_meta);
+    ck_assert(two.client.side.link->path.is_tcp);
     struct payload *payload = payload_new(300001);
     entropy_fill(payload_data(payload), 300001);
     for (size_t i = 0; i < (size_t) SIZES * SIZES; i++) {

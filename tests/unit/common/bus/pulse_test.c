@@ -69,14 +69,6 @@ TEST(a_loop_that_was_late_gets_more_time_but_not_for_ever)
     }
 }
 
-TEST(an_earlier_release_on_this_node_owes_no_probes)
-{
-    struct pair pair = {0};
-    pulse_open(&pair);
-    pair.server.link->level = BUS_LEVEL_PULSE - 1;
-    ck_assert_uint_eq(rounds_until_end(&pair, ON_TIME_MS), NEVER);
-}
-
 /* Connect and leave until the server, whose loop does not run, accepts no more. */
 static void visit_until_full(const struct pair *pair)
 {

@@ -33,7 +33,7 @@ static void apply(struct freshness *to, uint64_t revision, uint32_t field, uint6
 {
     struct buf changes CLOSED_BY(buf_release) = {0};
     pb_append_varint(&changes, CATALOG_CHANGES__REVISION, revision);
-    if (field == CATALOG_CHANGES__USERS || field == CATALOG_CHANGES__STREAMS) {
+    if (field == CATALOG_CHANGES__STREAMS) {
         size_t item = pb_begin(&changes, field);
         pb_append_varint(&changes, CATALOG_STREAM__LOG_GROUP, number);
         pb_end(&changes, item);
@@ -103,12 +103,12 @@ TEST_WITH(pair, a_daemon_has_stopped_when_it_answers_without_the_change_and_then
     ck_assert(!freshness_lacks_users(pair->lagging));
     ck_assert(!freshness_is_leased(pair->lagging));
 
-    apply(pair->newest, FIRST + 2, CATALOG_CHANGES__USERS, 1);
+    apply(pair->newest, FIRST + 2, CATALOG_CHANGES__USERS_CHECKSUM, 7);
     ask(pair);
     ck_assert(pair->answers == 2 && !pair->has_revision);
     ck_assert(freshness_lacks_users(pair->lagging));
 
-    apply(pair->lagging, FIRST + 2, CATALOG_CHANGES__USERS, 1);
+    apply(pair->lagging, FIRST + 2, CATALOG_CHANGES__USERS_CHECKSUM, 7);
     ck_assert(!freshness_lacks_stream(pair->lagging, ORDERS));
     ck_assert(!freshness_is_stuck(pair->lagging) && freshness_is_leased(pair->lagging));
 }

@@ -1,40 +1,20 @@
-/* level: see the header. Must never raise the level while a daemon of an older release may run:
- * that daemon would be shut out. */
-#include "raftd/requests/level.h"
+/* mode: the operations of BUS_CATALOG_CLUSTER that change the cluster's mode (common/wire/mode.h):
+ * `cluster upgrade`, and the beginning and end of a hold. Must never raise the level to 7 while a
+ * daemon of an older release may run, because that daemon would be shut out. */
+#include "raftd/requests/handle.h"
 
 #include <inttypes.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/run/log.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/report.view.h"
 #include "raftd/base/holds.h"
-#include "raftd/base/level_need.h"
-#include "raftd/requests/handle.h"
+#include "raftd/base/level.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
-
-_Static_assert((int) BUS_LEVEL == (int) CLUSTER_LEVEL_NEWEST, "HELLO names the newest level");
-
-void level_enforce(struct raftd *raftd, struct catalog_log *log)
-{
-    uint32_t level = catalog_level(raftd_catalog(raftd));
-    if (level == CLUSTER_LEVEL_OLDEST) {
-        return;
-    }
-    bus_require_level(raftd_bus(raftd), level);
-    int error = catalog_log_raise_version(log, cluster_journal_version(level));
-    if (error != 0) {
-        log_warn("the journal cannot get the version of this level",
-                 "level=%" PRIu32 " error=%s action=\"its next file gets it\"", level,
-                 err_name(error));
-    }
-}
-
-/* --- commands of the operator --- */
 
 static void answer(struct raftd *raftd, uint64_t ticket, bool is_unchanged)
 {
@@ -47,9 +27,9 @@ static void answer(struct raftd *raftd, uint64_t ticket, bool is_unchanged)
     handle_cluster_answer(raftd, ticket, buf_span(&meta));
 }
 
-void level_reply(struct raftd *raftd, uint64_t ticket)
+void handle_mode_reply(struct raftd *self, uint64_t ticket)
 {
-    answer(raftd, ticket, false);
+    answer(self, ticket, false);
 }
 
 /* Is this node up, and does each of its running daemons support the newest level? */
@@ -58,10 +38,6 @@ static int check_node(const struct report *report, struct buf *detail)
     if (!report->is_up) {
         buf_printf(detail, "node %" PRIu32 " is down. Start it, or remove it", report->node);
         return ERR_NO_QUORUM;
-    }
-    if (report->message.size == 0) {
-        buf_printf(detail, "node %" PRIu32 " has an older version%s", report->node, LEVEL_RESTART);
-        return ERR_UNSUPPORTED;
     }
     struct daemon_report_view daemon;
     for (struct view_list rest = report_daemons(report); report_next_daemon(&rest, &daemon);) {
@@ -72,8 +48,11 @@ static int check_node(const struct report *report, struct buf *detail)
             return ERR_NO_QUORUM;
         }
         if (!is_down && daemon.level < CLUSTER_LEVEL_NEWEST) {
-            buf_printf(detail, "%.*s of node %" PRIu32 " has an older version%s",
-                       (int) daemon.daemon.size, daemon.daemon.data, report->node, LEVEL_RESTART);
+            buf_printf(detail,
+                       "%.*s of node %" PRIu32
+                       " has an older version. Install version " RAILGUN_VERSION
+                       " there, and restart it",
+                       (int) daemon.daemon.size, daemon.daemon.data, report->node);
             return ERR_UNSUPPORTED;
         }
     }
@@ -120,7 +99,7 @@ int handle_upgrade(struct raftd *self, struct call *call)
 int handle_hold(struct raftd *self, struct call *call)
 {
     Railgun__CatalogModeChange change = holds_change(HOLD_RESTORE);
-    int error = level_need(self, CLUSTER_LEVEL_SEVEN, "a restore", &call->detail);
+    int error = level_need_seven(raftd_catalog(self), "a restore", &call->detail);
     if (error == 0) { /* if raftd_propose fails, it has answered with the error */
         (void) raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket,
                              span_of("cluster"));

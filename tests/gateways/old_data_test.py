@@ -1,0 +1,79 @@
+"""What the earlier levels have left: a catalogue below level 6, and rules from below level 5."""
+
+import re
+import subprocess
+import tarfile
+
+import rights_amqp
+import rights_native
+from gateway_node import HERE, Node, main
+from kafka_acls_test import NOT_TOPIC
+from kafka_wire_test import Client
+from nats_link import Link, is_success
+from rights_native import decode
+from topic_rights_test import http
+
+
+def level(node: Node) -> int:
+    status = node.adminctl("-o", "json", "cluster", "status")
+    return int(re.findall(r'"level": *(\d)', status)[0])
+
+
+def test_a_lone_node_raises_itself_to_level_6_and_only_an_upgrade_to_7(_: Node) -> None:
+    old = Node()
+    with tarfile.open(HERE / "../compat/80771a3/data.tar.xz") as archive:  # at level 2
+        archive.extractall(old.dir)
+    with old as node:
+        node.adminctl("stream", "ensure", "new")
+        node.adminctl("pub", "new", "a")
+        assert level(node) == 6
+        refuses_ids = "stream", "ensure", "newer", "--dedup", "off"
+        refused = subprocess.run(node.command(*refuses_ids), capture_output=True, check=False)
+        assert refused.returncode != 0 and b"adminctl cluster upgrade" in refused.stderr
+        assert level(node) == 6
+        node.adminctl("cluster", "upgrade")
+        node.adminctl(*refuses_ids)
+        assert level(node) == 7 and node.adminctl("read", "new") == "a\n"
+
+
+def restore_user(node: Node, name: str, rule: str) -> str:
+    """Add a user as a restore does, with a rule that was saved below level 5. Return its token."""
+    user = {"op": "ADD_USER", "user": name, "namespace": "default", "earlier_rules": 1}
+    root = re.findall(r"rgt1[^@]*", node.adminctl("user", "add", f"root-{name}", "--role=root"))[0]
+    link = rights_native.Link(node, root)
+    assert "access_ok" in link.ask("access", user | {"roles": "consume", "rules": rule})
+    saved = decode("AccessOk", link.ask("access", {"op": "USERS", "user": name})["access_ok"])
+    assert not decode("User", saved["users"]).get("current_rules")
+    return str(re.findall(r"rgt1[^@]*", node.adminctl("user", "token", "add", name))[0])
+
+
+def reads(node: Node, token: str, stream: str) -> dict[str, bool]:
+    """Return for each protocol whether it lets the user read the stream."""
+    fetched = Client(node).log_in(token).ask_records(0, **{stream: 0})
+    message = Link(node.address("nats"), token).api(f"STREAM.MSG.GET.{stream}", {"seq": 1})
+    native = rights_native.Link(node, token)
+    return {
+        "native": native.may("consume", {"stream": stream, "group": "c"}, 1),
+        "http": http(node, token, f"streams/{stream}/records").status != 403,
+        "kafka": fetched.records()[0][0] != NOT_TOPIC,
+        "nats": is_success(message),
+        "amqp": rights_amqp.Link(node, token).refusal("basic_get", stream)[0] != 403,
+    }
+
+
+def test_an_old_deny_rule_covers_partitions_and_their_dead_letters(node: Node) -> None:
+    node.adminctl("stream", "ensure", "secret", "--partitions", "2")
+    node.adminctl("group", "ensure", "secret", "work", "--partition", "1", "--dlq", "bin")
+    node.adminctl("pub", "bin", "dead")
+    denied = restore_user(node, "dee", "deny sub stream:secret")
+    other = restore_user(node, "otto", "deny sub stream:other")
+    assert all(reads(node, other, "bin").values())
+    assert not any(reads(node, denied, "bin").values())
+    for token, may in (other, True), (denied, False):
+        partition = {"stream": "secret._p1", "group": "c"}
+        assert rights_native.Link(node, token).may("consume", partition, 1) == may
+        assert (http(node, token, "streams/secret._p1/records").status != 403) == may
+
+
+if __name__ == "__main__":
+    main(globals(), "--amqp-port", "0", "--nats-port", "0", "--kafka-port", "0")
