@@ -80,8 +80,4 @@ bool quota_has_limits(const Railgun__Quota *quota);
 int users_decide(const struct users *self, const Railgun__Access *request, uint64_t now_us,
                  uint32_t level, struct buf *out, const char **ret_detail);
 
-/* Has the request something that needs level 6? */
-bool users_need_level_6(const Railgun__Access *request);
-#define USERS_OF_LEVEL_6 "a rule with exchange:, or a password with RabbitMQ's hash"
-
 #endif

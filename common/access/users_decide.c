@@ -299,15 +299,6 @@ static int set_quota(const struct users *self, const struct room *room, const Ra
     return result;
 }
 
-bool users_need_level_6(const Railgun__Access *request)
-{
-    bool is_salted = request->binding != NULL && request->binding->has_salted;
-    for (size_t i = 0; i < request->n_bindings; i++) {
-        is_salted = is_salted || request->bindings[i]->has_salted;
-    }
-    return is_salted || rules_need_level_6(request->rules, request->n_rules);
-}
-
 int users_decide(const struct users *self, const Railgun__Access *request, uint64_t now_us,
                  uint32_t level, struct buf *out, const char **ret_detail)
 {

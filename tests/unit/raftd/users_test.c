@@ -7,6 +7,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "raftd/catalog/new_generation.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 static int change_user(struct catalog *catalog, Railgun__Access__Op op)
@@ -111,8 +112,6 @@ static int ensure_stream(struct catalog *catalog, const char *name, uint8_t id)
 TEST(a_namespace_gets_no_more_streams_than_its_quota_allows)
 {
     struct catalog *catalog = catalog_bootstrapped();
-    struct catalog *restored = catalog_new(NULL, NULL);
-    struct buf state = {0};
     set_quota(catalog, 2, 0);
     ck_assert_int_eq(ensure_stream(catalog, "a", 1), 0);
     ck_assert_int_eq(ensure_stream(catalog, "b", 2), 0);
@@ -120,14 +119,11 @@ TEST(a_namespace_gets_no_more_streams_than_its_quota_allows)
     ck_assert_int_eq(ensure_stream(catalog, "b", 4), 0); /* an existing stream needs no quota */
     set_quota(catalog, 3, 0);
     ck_assert_int_eq(ensure_stream(catalog, "c", 5), 0);
-    /* a quota is saved, even if there are no users */
-    catalog_pack_state(catalog, &state);
-    pb_append_bytes(&state, CATALOG_STATE__USERS, users_of(catalog));
-    ck_assert_int_eq(catalog_restore_state(restored, buf_span(&state)), 0);
-    ck_assert_uint_eq(users_quota_count(catalog_users(restored)), 1);
-    buf_release(&state);
+    /* a quota is copied, even if there are no users */
+    struct catalog *copied = catalog_clone(catalog);
+    ck_assert_uint_eq(users_quota_count(catalog_users(copied)), 1);
     catalog_destroy(&catalog);
-    catalog_destroy(&restored);
+    catalog_destroy(&copied);
 }
 
 static int ensure_group(struct catalog *catalog, const char *name)

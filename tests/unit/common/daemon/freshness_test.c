@@ -40,6 +40,9 @@ static void apply(struct freshness *to, uint64_t revision, uint32_t field, uint6
     } else {
         pb_append_varint(&changes, field, number);
     }
+    if (field == CATALOG_CHANGES__RESET) {
+        pb_append_varint(&changes, CATALOG_CHANGES__USERS_CHECKSUM, 5);
+    }
     freshness_apply(to, buf_span(&changes));
 }
 
