@@ -195,6 +195,11 @@ struct publishing {
     size_t flushers;
     pthread_cond_t flushed;
     int first_error; /* first failure since the last rg_flush */
+    /* For the acknowledgements that wait for background publishes (consume/ack.c): */
+    _Atomic uint64_t open_below;  /* such packs with a lower serial may be open; 0: none is */
+    atomic_bool has_waiting_acks; /* set without the lock */
+    uint64_t failed_serial;       /* the oldest one that has failed since acks_follow_publishes */
+    int failed_error;             /* why; 0: none has */
     struct buf scratch;
 };
 

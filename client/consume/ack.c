@@ -1,9 +1,13 @@
 /* ack: merges acknowledgements into ranges and sends them in the background. Sends only
  * offsets that were taken on this connection, or kept (away.h): other messages of an earlier
- * connection may belong to another consumer by now. */
+ * connection may belong to another consumer by now.
+ *
+ * A job often publishes its result in the background. So an acknowledgement waits until the
+ * client's earlier publishes have their results. If one fails, the message is given back. */
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/refusals.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -14,11 +18,14 @@
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"
+#include "client/publish/publish.h"
 
 enum {
     ACK_PAUSE_US = 1000, /* least time between two Ack frames of a consumer */
     ACK_FRAME_BYTES = 64 << 10,
     SETTLED_RANGES_MAX = 1024,
+    WAITING_LOOK_US = 100 * 1000,
+    FAILED_PUBLISH_DELAY_MS = 1000, /* until the message comes again */
     DELAY_MS_MAX = 7 * 24 * 3600 * 1000,
 };
 
@@ -26,6 +33,7 @@ void acks_init(struct ack_book *self)
 {
     (void) pthread_mutex_init(&self->lock, NULL); /* cannot fail without attributes */
     self->acked = ranges_new();
+    self->waiting = ranges_new();
     self->delivered = ranges_new();
     self->settled = ranges_new();
     self->done = ranges_new();
@@ -42,6 +50,7 @@ static void nacks_forget(struct ack_book *self)
 void acks_release(struct ack_book *self)
 {
     ranges_destroy(&self->acked);
+    ranges_destroy(&self->waiting);
     ranges_destroy(&self->delivered);
     ranges_destroy(&self->settled);
     ranges_destroy(&self->done);
@@ -74,6 +83,7 @@ void acks_void(struct ack_book *self, uint64_t first, uint64_t last)
     lock_take(&self->lock);
     tail_merge(self);
     (void) ranges_clear_range(self->acked, first, last);
+    (void) ranges_clear_range(self->waiting, first, last);
     (void) ranges_clear_range(self->done, first, last);
     (void) ranges_clear_range(self->delivered, first, last);
     lock_give(&self->lock);
@@ -108,7 +118,7 @@ uint64_t acks_resume(struct ack_book *self, uint32_t partition)
 bool acks_are_waiting(struct ack_book *self)
 {
     lock_take(&self->lock);
-    bool are_waiting = self->is_scheduled;
+    bool are_waiting = self->is_scheduled || ranges_count(self->waiting) != 0;
     lock_give(&self->lock);
     return are_waiting;
 }
@@ -120,6 +130,7 @@ void acks_reset(struct ack_book *self)
     self->has_tail = false;
     nacks_forget(self);
     ranges_clear(self->acked);
+    ranges_clear(self->waiting);
     ranges_clear(self->delivered);
     ranges_clear(self->settled);
     ranges_clear(self->done);
@@ -330,6 +341,7 @@ void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t lim
         ranges_set(self->delivered, run.first, run.last, 0);
         (void) ranges_clear_range(self->settled, run.first, run.last); /* it was delivered again */
         ranges_clear_range(self->done, run.first, run.last);
+        ranges_clear_range(self->waiting, run.first, run.last);
     }
     lock_give(&self->lock);
     acks_queue_frame(consumer, &body);
@@ -406,8 +418,16 @@ static void acks_noted(struct rg_consumer *self)
 void consumer_ack(struct rg_consumer *self, uint64_t first, uint64_t last)
 {
     struct ack_book *book = &self->acks;
+    struct publishing *pub = &self->client->pub;
     lock_take(&book->lock);
-    if (book->has_tail && first == book->tail.last + 1) {
+    uint64_t open_below = atomic_load(&pub->open_below);
+    if (open_below != 0) {
+        atomic_store(&pub->has_waiting_acks, true);
+        open_below = atomic_load(&pub->open_below); /* the I/O thread may have missed the flag */
+    }
+    if (open_below != 0) {
+        ranges_set(book->waiting, first, last, open_below);
+    } else if (book->has_tail && first == book->tail.last + 1) {
         book->tail.last = last;
     } else {
         tail_merge(book);
@@ -434,6 +454,84 @@ void consumer_nack(struct rg_consumer *self, const struct nack_item *nack)
     nack_put(self, nack);
     acks_noted(self);
 }
+
+/* --- waiting for earlier publishes --- */
+
+/* `oldest_open` is from publish_oldest_open. Returns whether some acknowledgements still wait. */
+static bool waiting_release(struct rg_consumer *self, uint64_t oldest_open)
+{
+    struct ack_book *book = &self->acks;
+    const struct publishing *pub = &self->client->pub;
+    bool has_released = false;
+    struct range run;
+    lock_take(&book->lock);
+    for (uint64_t at = 0; ranges_find_from(book->waiting, at, &run); at = run.last + 1) {
+        if (pub->failed_error != 0 && pub->failed_serial < run.value) {
+            bool is_own_fault = refusal_of(pub->failed_error, span_of("")) != REFUSAL_WAITS;
+            nack_put(self, &(struct nack_item){run.first, run.last, FAILED_PUBLISH_DELAY_MS,
+                                               .has_delay = true, .count = is_own_fault,
+                                               .reason = mem_strdup(err_name(pub->failed_error))});
+        } else if (run.value <= oldest_open) {
+            ranges_set(book->acked, run.first, run.last, 0);
+        } else {
+            continue;
+        }
+        ranges_clear_range(book->waiting, run.first, run.last);
+        has_released = book->is_scheduled = true;
+    }
+    bool has_more = ranges_count(book->waiting) != 0;
+    lock_give(&book->lock);
+    if (has_released) {
+        acks_send(self);
+        (void) pthread_cond_broadcast(&self->channel.changed);
+    }
+    return has_more;
+}
+
+void acks_follow_publishes(struct rg_client *client)
+{
+    struct publishing *pub = &client->pub;
+    uint64_t oldest_open = publish_oldest_open(client);
+    if (oldest_open == UINT64_MAX) {
+        atomic_store(&pub->open_below, 0);
+    }
+    if (atomic_exchange(&pub->has_waiting_acks, false)) {
+        LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
+            if (consumer_of(channel) != NULL &&
+                waiting_release(consumer_of(channel), oldest_open)) {
+                atomic_store(&pub->has_waiting_acks, true);
+            }
+        }
+    }
+    pub->failed_error = 0;
+}
+
+/* Does an acknowledgement wait that was made when publishing.open_below was at most this? */
+static bool waiting_has(struct ack_book *self, uint64_t open_below)
+{
+    bool has_some = false;
+    lock_take(&self->lock);
+    RANGE_EACH (run, self->waiting) {
+        has_some = has_some || run.value <= open_below;
+    }
+    lock_give(&self->lock);
+    return has_some;
+}
+
+void acks_await_publishes(struct rg_consumer *consumer)
+{
+    struct rg_client *client = consumer->client;
+    uint64_t open_below = client->pub.next_serial;
+    while (waiting_has(&consumer->acks, open_below) && !client->is_closing) {
+        publish_seal_all(client);
+        client_wake(client);
+        /* the loop checks the condition; each publish has a deadline */
+        (void) cond_wait_until(&consumer->channel.changed, &client->lock,
+                               client_now_us() + WAITING_LOOK_US);
+    }
+}
+
+/* --- the program's calls --- */
 
 static int ack_check(const struct rg_consumer *consumer, uint64_t first, uint64_t last,
                      const char *function)
@@ -738,7 +836,13 @@ static int settle_sync(struct rg_consumer *consumer, uint64_t first, uint64_t la
         return result;
     }
     struct rg_client *client = consumer->client;
+    if (nack == NULL && atomic_load(&client->pub.open_below) != 0) {
+        consumer_ack(consumer, first, last); /* if it is given back, it is not known below */
+    }
     client_lock(client);
+    if (nack == NULL) {
+        acks_await_publishes(consumer);
+    }
     consumer_await_return(consumer);
     struct sync sync = {consumer, consumer->seeks};
     struct call call = {.field = RAILGUN__FRAME__BODY_ACK, .on_done = sync_answered, .ud = &sync};

@@ -443,6 +443,7 @@ void rg_consumer_close(struct rg_consumer **consumer)
     struct rg_client *client = self->client;
     *consumer = NULL;
     client_lock(client);
+    acks_await_publishes(self);
     if (acks_are_waiting(&self->acks) || self->commits.live != 0) {
         consumer_await_return(self);
     }

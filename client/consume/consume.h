@@ -57,6 +57,8 @@ struct ack_book {
     bool has_tail;
     struct range tail;    /* the last range, which may still grow */
     struct ranges *acked; /* acknowledged by the caller, not sent yet */
+    /* acknowledged while publishes were open; the value is publishing.open_below of that moment */
+    struct ranges *waiting;
     /* taken by the caller on this connection, and neither acknowledged nor given back; the
      * value is 0, or the time of acks_note_time */
     struct ranges *delivered;
@@ -310,6 +312,11 @@ void acks_resume_at(struct ack_book *self, uint32_t partition, uint64_t offset);
 uint64_t acks_resume(struct ack_book *self, uint32_t partition);
 /* Queue Ack frames for all acknowledgements. Client's lock held. */
 void acks_send(struct rg_consumer *consumer);
+/* Send the acknowledgements whose earlier publishes are stored, and give back the messages behind a
+ * failed one. Call it before the program learns of these results. Client's lock held. */
+void acks_follow_publishes(struct rg_client *client);
+/* Wait until that has happened for the present acknowledgements. Client's lock held. */
+void acks_await_publishes(struct rg_consumer *consumer);
 /* Note from a GroupSpec whether the group takes rejections. */
 void reject_note_spec(struct rg_consumer *self, struct span spec);
 /* Like acks_send, for all consumers that are due. */

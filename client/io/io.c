@@ -249,6 +249,7 @@ void *io_main(void *ud)
             second_sender_start(self);
         }
         uint64_t looked_us = client_now_us();
+        acks_follow_publishes(self);
         io_call_back(self);
         uint64_t now_us = client_now_us();
         /* everything that came before this point is handled in this turn */

@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/client.view.h"
 
 enum {
     LANES_MAX = 65536,         /* above this number, idle lanes are dropped */
@@ -93,6 +94,9 @@ struct pack *pack_take(struct rg_client *client, enum pack_kind kind)
     pack->lane = NULL;
     pack->share = NULL;
     pack->serial = self->next_serial++;
+    if (kind != PACK_WAITED) {
+        atomic_store(&self->open_below, self->next_serial);
+    }
     pack->count = 0;
     pack->with_id = 0;
     pack->is_unsure = false;
@@ -146,6 +150,16 @@ void pack_give(struct rg_client *client, struct pack *pack)
     if (self->flushers != 0) {
         (void) pthread_cond_broadcast(&self->flushed);
     }
+}
+
+uint64_t publish_oldest_open(const struct rg_client *client)
+{
+    LIST_EACH (const struct pack, pack, &client->pub.live, of_live) {
+        if (pack->kind != PACK_WAITED && pack->state != PACK_DONE) {
+            return pack->serial;
+        }
+    }
+    return UINT64_MAX;
 }
 
 /* --- lanes --- */
@@ -307,6 +321,17 @@ static void publish_release_held(struct rg_client *client, struct lane *lane)
     }
 }
 
+/* A condition that does not hold, or a known ID, is an answer that the program has asked for. */
+static void note_failure(struct publishing *self, const struct pack *pack, int error)
+{
+    bool is_answer = error == 0 || error == ERR_WRONG_OFFSET || error == ERR_DUPLICATE ||
+                     error == ERR_DUPLICATE_ID || error == ERR_DUPLICATE_MISMATCH;
+    if (!is_answer && (self->failed_error == 0 || pack->serial < self->failed_serial)) {
+        self->failed_serial = pack->serial;
+        self->failed_error = error;
+    }
+}
+
 void pack_finish(struct rg_client *client, struct pack *pack, int result)
 {
     struct publishing *self = &client->pub;
@@ -323,6 +348,12 @@ void pack_finish(struct rg_client *client, struct pack *pack, int result)
         pack->waiter->is_done = true;
         (void) pthread_cond_signal(&pack->waiter->cond);
         return;
+    }
+    note_failure(self, pack, result);
+    if (result == 0) {
+        VIEW_EACH (record_result, record, publish_ok_view(pack->answer.bytes).exceptions) {
+            note_failure(self, pack, error_of_wire(record.code));
+        }
     }
     self->in_flight--;
     while (!list_is_empty(&lane->flight)) {

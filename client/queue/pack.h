@@ -115,6 +115,8 @@ int lane_find(struct rg_client *client, struct span name, struct lane **ret_lane
 void lane_move(struct publishing *self, struct lane *lane, enum lane_state state);
 struct pack *pack_take(struct rg_client *client, enum pack_kind kind);
 void pack_give(struct rg_client *client, struct pack *pack);
+/* The serial of the oldest background publish without a result; UINT64_MAX: there is none. */
+uint64_t publish_oldest_open(const struct rg_client *client);
 /* Count the pack, with the records that it has, in the share of this lane. */
 void pack_share(struct pack *pack, struct lane *lane);
 /* A frame begins or ends to count in the server's window. */

@@ -18,6 +18,7 @@ import type { Link } from "./link.js";
 import { loopOver } from "./loop.js";
 import { Message, type NackOptions, byOffset, positionOf } from "./message.js";
 import { Patience, drainLimitMs } from "./patience.js";
+import type { Publisher } from "./publisher.js";
 import { decodeBatch, wireStart } from "./records.js";
 import type { Session } from "./session.js";
 import type { NextOptions } from "./source.js";
@@ -88,7 +89,7 @@ export class Consumer extends Channel<Message> {
   #isCheckingRejects = false;
 
   /** @internal */
-  constructor(session: Session, stream: string, options: ConsumeOptions) {
+  constructor(session: Session, publisher: Publisher, stream: string, options: ConsumeOptions) {
     super(session);
     this.#stream = stream;
     this.#group = options.group === undefined ? undefined : checkName("group", options.group);
@@ -100,7 +101,8 @@ export class Consumer extends Channel<Message> {
     };
     this.#window = new Window(adapts ? undefined : options.onDemand ? 0 : messages, bytes,
       (credit) => this.#grant(credit));
-    this.hand = new Hand(session.clock, { isStrict: () => this.#isStrict, flush: this.#flush },
+    this.hand = new Hand(session.clock,
+      { publisher, isStrict: () => this.#isStrict, flush: this.#flush },
       Boolean(options.transactional));
     this.#deadlines = new Deadlines(session.clock, this.hand, {
       queued: () => this.queue.slice(this.queue.length - this.queued),
@@ -423,6 +425,7 @@ export class Consumer extends Channel<Message> {
     const hasDrained = this.#isLeaving || this.#isDraining;
     this.#checkAway();
     await this.#committer.flush();
+    if (this.hand.mustWait) await this.hand.awaitPublishes();
     this.hand.rewinding.clear();
     this.#flush();
     if (this.queued > 0 && this.#spec.mode !== "exclusive") this.#recall();
@@ -704,6 +707,10 @@ export class Consumer extends Channel<Message> {
 
   /** @internal Acknowledges, or nacks if there are options, and waits until that is durable. */
   async confirm(message: Message, options?: NackOptions): Promise<void> {
+    if (!options && this.hand.mustWait) {
+      this.hand.ack(message);
+      await this.hand.awaitPublishes(message);
+    }
     if (this.#away) await this.#awaitReturn();
     const { link, number: channel, session } = this;
     const { position, state } = message;

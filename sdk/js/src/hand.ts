@@ -1,14 +1,16 @@
 // The messages that a program has taken from a consumer, and their acks and nacks. Must never
 // report on a message that the server has taken back: it may belong to another consumer by now.
 import type { Clock } from "./clock.js";
-import { usage } from "./errors.js";
+import { Code, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import { Held } from "./held.js";
 import {
   type Message, type NackOptions, addOffset, outside, positionOf, rangesOf,
 } from "./message.js";
+import type { Publisher } from "./publisher.js";
 
 interface Owner {
+  publisher: Publisher;
   isStrict(): boolean;
   /** Calls `takeReports`, if they can be sent. */
   flush: () => void;
@@ -16,6 +18,8 @@ interface Owner {
 
 export const RANGES_IN_FRAME = 1024;
 const DELAY_MS_MAX = 7 * 86_400_000;
+/** After a failed publish, a message comes again so much later. */
+const FAILED_PUBLISH_DELAY_MS = 1000;
 export const ALL = 1n << 64n;
 
 export class Hand {
@@ -26,6 +30,8 @@ export class Hand {
   readonly rewinding = new Set<number>();
   /** The offset in each partition where a lost in-memory group continues; none in other groups. */
   readonly resumes: bigint[] = [];
+  /** The number of acknowledgements that wait for earlier publishes. */
+  #waiting = 0;
   /** The acknowledged ranges above these, by their first position. */
   readonly #above = new Map<bigint, bigint>();
   /** The latest acknowledgements that were sent. They may be lost with the server. */
@@ -66,8 +72,33 @@ export class Hand {
     if (state === "lost") message.abort("AbortError", "the group has taken the message back");
   }
 
+  /** It waits for the client's open publishes, because they may be the results of this job. */
   ack(message: Message): void {
     if (message.state !== "held") return;
+    if (!this.mustWait) return this.#ackNow(message);
+    message.state = "committing";
+    this.#waiting++;
+    this.owner.publisher.follow((failure) => {
+      this.#waiting--;
+      if (message.state !== "committing") return;
+      if (!failure) return this.#ackNow(message);
+      const noCount = failure.temporary || failure.outcomeUnknown || failure.code === Code.QUOTA;
+      this.nackAll([message], { delayMs: FAILED_PUBLISH_DELAY_MS, noCount });
+    });
+  }
+
+  get mustWait(): boolean {
+    return this.owner.publisher.oldest !== Infinity;
+  }
+
+  /** Resolves when this message's acknowledgement waits no more; by default, when none does. */
+  async awaitPublishes(message?: Message): Promise<void> {
+    while (this.#waiting > 0 && (!message || message.state === "committing")) {
+      await new Promise((resolve) => this.owner.publisher.follow(resolve));
+    }
+  }
+
+  #ackNow(message: Message): void {
     if (this.owner.isStrict() && !this.isTransactional && this.held.first !== message) {
       for (const earlier of this.held.list()) {
         if (earlier === message) break;

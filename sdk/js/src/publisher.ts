@@ -50,6 +50,11 @@ const NUMBERS_MS = 1800000;
  */
 const AFTER_IDS: number[] = [Code.WRONG_OFFSET, Code.DEDUP_FULL, Code.DUPLICATE_MISMATCH];
 
+/** A condition that does not hold, or a known ID, is an answer that the program has asked for. */
+const ANSWERS: number[] = [
+  Code.WRONG_OFFSET, Code.DUPLICATE, Code.DUPLICATE_ID, Code.DUPLICATE_MISMATCH,
+];
+
 class Batch {
   readonly records = new Writer();
   count = 0;
@@ -113,6 +118,8 @@ export class Publisher implements Part {
   readonly #producer: bigint;
   readonly #bufferBytes: number;
   #lastNumber = 0;
+  /** They wait for the batches up to `last`, in this order. */
+  readonly #followers: { last: number; done: (failure?: RailgunError) => void }[] = [];
   #hello: wire.HelloOk = {};
 
   constructor(private readonly session: Session) {
@@ -294,8 +301,10 @@ export class Publisher implements Part {
       const error = ok instanceof RailgunError ? batch.failure(ok)
         : new RailgunError(Code.TIMEOUT, "the server's answer does not fit the publish");
       for (let i = 1; i < settlers.length; i += 2) settlers[i](error);
-      return;
+      return this.#tellFollowers(batch, ANSWERS.includes(error.code) ? undefined : error);
     }
+    const refusal = ok.exceptions?.find(({ code }) => !ANSWERS.includes(code!));
+    this.#tellFollowers(batch, refusal && errorOf(refusal));
     lane.deadline = this.session.clock.deadline(this.session.timeoutMs);
     const exceptions = new Map(ok.exceptions?.map((result) => [result.record ?? 0, result]));
     let offset = ok.baseOffset ?? 0n;
@@ -312,6 +321,30 @@ export class Publisher implements Part {
       else if (exception.code === Code.DUPLICATE) settlers[2 * i](exception.offset);
       else settlers[2 * i + 1](batch.failure(errorOf({ ...exception, record: undefined })));
     }
+  }
+
+  /** The number of the oldest batch without a result; Infinity: there is none. */
+  get oldest(): number {
+    let oldest = Infinity;
+    for (const lane of this.#lanes.values()) oldest = Math.min(oldest, lane.oldest);
+    return oldest;
+  }
+
+  /** Calls `done` when the publishes that are open now are stored, or as soon as one has failed. */
+  follow(done: (failure?: RailgunError) => void): void {
+    if (this.oldest === Infinity) done();
+    else this.#followers.push({ last: this.#lastNumber, done });
+  }
+
+  #tellFollowers(batch: Batch, failure: RailgunError | undefined): void {
+    const followers = this.#followers;
+    const firstFrom = (number: number) => {
+      const first = followers.findIndex(({ last }) => last >= number);
+      return first < 0 ? followers.length : first;
+    };
+    const failed = failure ? followers.splice(firstFrom(batch.number)) : [];
+    for (const { done } of followers.splice(0, firstFrom(this.oldest))) done();
+    for (const { done } of failed) done(failure);
   }
 
   #until(lane: Lane, isOver: () => boolean): Promise<void> {

@@ -325,7 +325,7 @@ export class Stream {
         prefetchBytes: 1, priority: 1, ephemeral: 1, transactional: 1, onDemand: 1, onEvent: 1,
         maxWorkMs: 1, signal: 1,
       });
-      const consumer = new Consumer(this.#session, this.name, options);
+      const consumer = new Consumer(this.#session, this.#publisher, this.name, options);
       await endFarewells();
       return consumer.start(options.signal, () => consumer.open());
     });

@@ -80,3 +80,30 @@ test("the exception of a responder fails its request", async (t) => {
   assert.equal((await replies.next())?.text, "199");
   await assert.rejects(replies.next(), failed);
 });
+
+for (const sync of [false, true]) {
+  test(`an ack does not pass a publish; sync: ${sync}`, async (t) => {
+    const client = await clientFor(t, node.address);
+    const jobs = await client.ensureStream(`jobs-${sync}`);
+    const results = await client.ensureStream(`results-${sync}`);
+    await jobs.publish("job");
+    node.adminctl("stream", "freeze", results.name);
+    const consumer = await jobs.consume({ group: "g" });
+    const job = /** @type {import("../dist/node.js").Message} */ (await consumer.next());
+    const refused = assert.rejects(results.publish("result"), { codeName: "READ_ONLY" });
+    if (sync) await assert.rejects(job.ack({ sync }), { codeName: "NOT_DELIVERED" });
+    else job.ack();
+    await refused;
+    const again = await consumer.next();
+    assert.deepEqual([again?.offset, again?.attempt, again?.failed], [1n, 2, 0]);
+
+    node.adminctl("stream", "freeze", results.name, "--undo");
+    void results.publish("result");
+    if (sync) await again?.ack({ sync });
+    else again?.ack();
+    await consumer.close();
+    assert.equal((await results.info()).nextOffset, 2n);
+    await jobs.publish("next");
+    assert.equal((await (await jobs.consume({ group: "g" })).next())?.offset, 2n);
+  });
+}

@@ -50,3 +50,43 @@ def test_other_values_fail_without_a_version_but_not_with_a_lower_one(stream: St
     stream.ensure_group("g", rate=5)
     with pytest.raises(railgun.Error, match=r"VERSION_CONFLICT.*rate"):
         stream.ensure_group("g", rate=10)
+
+
+@pytest.mark.parametrize("sync", [False, True])
+def test_an_ack_does_not_pass_a_publish(node: Node, client: Client, stream: Stream,
+                                        sync: bool) -> None:
+    results = client.ensure_stream(stream.name + "-results")
+    stream.publish("job")
+    node.adminctl("stream", "freeze", results.name)
+    with stream.consume("g") as consumer:
+        job = next(consumer)
+        with node.hung():
+            receipt = results.publish_async("result")
+            job.ack()
+        if sync:
+            with pytest.raises(railgun.Error, match="NOT_DELIVERED"):
+                consumer.ack_sync(job)
+        with pytest.raises(railgun.Error, match="READ_ONLY"):
+            receipt.result()
+        again = next(consumer)
+        assert (again.offset, again.attempt, again.failed) == (1, 2, 0)
+        node.adminctl("stream", "freeze", results.name, "--undo")
+        results.publish_async("result")
+        (consumer.ack_sync if sync else railgun.Message.ack)(again)
+    assert results.info().next_offset == 2
+    stream.publish("next")
+    with stream.consume("g") as consumer:
+        assert next(consumer).offset == 2
+
+
+def test_an_ack_counts_after_a_failure_that_the_program_has_seen(node: Node, client: Client,
+                                                                 stream: Stream) -> None:
+    results = client.ensure_stream(stream.name + "-results")
+    stream.publish("job")
+    node.adminctl("stream", "freeze", results.name)
+    with stream.consume("g") as consumer:
+        job = next(consumer)
+        with pytest.raises(railgun.Error, match="READ_ONLY"):
+            results.publish_async("result").result()
+        stream.publish_async("next")
+        consumer.ack_sync(job)
