@@ -53,9 +53,6 @@ static const struct conf_key logd_keys[] = {
     KEY("journal.disk_free", CONF_SIZE, options.journal.disk_free_min, "16M", 0, MIB(1 << 20),
         "Disk space that stays free for the database. Publishes get STORAGE_FULL if less than "
         "this and the working room is free."),
-    KEY("journal.working_room", CONF_SIZE, options.journal.working_bytes, "4G", 0, MIB(4096),
-        "Most disk space held back for work that makes room on a full disk. logd takes 2.25 "
-        "journal files, or less on a small disk."),
     KEY("journal.release_interval", CONF_DURATION, options.release_ms, "1s", 10, 3600000,
         "Interval between searches for unused journal files."),
     KEY("history.seal", CONF_BOOL, options.seals, "true", 0, 0,
@@ -223,8 +220,7 @@ static struct logd_options logd_make_options(struct daemon_context *context)
     options.ud = context;
     logd_fit_to_disk(&options);
     options.journal.working_bytes =
-        min_u64(options.journal.working_bytes,
-                working_room_bytes(&options.journal, small_disk_measure(options.data_dir)));
+        working_room_bytes(&options.journal, small_disk_measure(options.data_dir));
     return options;
 }
 

@@ -284,6 +284,23 @@ static void put_tables(const struct logd *logd, struct buf *out)
     }
 }
 
+/* With an object store, even removed records leave the disk only after their upload. */
+static void put_full_disk(const struct logd *logd, struct buf *out)
+{
+    uint64_t bytes = 0;
+    STREAM_EACH_WHILE (logd, stream, !logd->lacks_store) {
+        const struct chunk_place *place;
+        for (uint64_t offset = stream->shipped.end;
+             (place = chunks_find(logd->chunks, &stream->id, offset)) != NULL;
+             offset = place->last + 1) {
+            bytes += place->raw_bytes;
+        }
+    }
+    const char *cause = STR_FORMAT(
+        96, "%" PRIu64 " MiB of kept or removed records wait for their upload", bytes >> 20);
+    PUT_PROBLEM(out, DISK_FULL, WITH(number, 1), .cause = span_of(bytes >> 20 != 0 ? cause : ""));
+}
+
 static void report_write(const struct report *self, struct buf *out)
 {
     enum { SEAL_TOLERATED_S = 300 };
@@ -291,8 +308,9 @@ static void report_write(const struct report *self, struct buf *out)
     uint64_t behind_s = seal_behind_s(logd);
     unsigned problems = fitness_problems(logd->fitness);
     uint64_t clock_s = (uint64_t) imaxabs(clocks_error_s(logd));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL,
-                          problems & FITNESS_FULL_DISK);
+    if (problems & FITNESS_FULL_DISK) {
+        put_full_disk(logd, out);
+    }
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW,
                           problems & FITNESS_SLOW_DISK);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_LAGS,

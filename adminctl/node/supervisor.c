@@ -192,6 +192,10 @@ static void child_ended(struct supervisor *self, struct child *child, int status
     child->ready = false;
     child->is_stopping = false;
     if (self->stopping) {
+        /* such a frontd has dropped messages */
+        if (!by_signal && code != 0 && span_begins_with(span_of(child->name), span_of("frontd"))) {
+            self->exit = CTL_FAILED;
+        }
         return;
     }
     if (!child->is_wanted || was_asked) {

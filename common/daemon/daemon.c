@@ -14,6 +14,7 @@
 #include "common/base/sm.h"
 #include "common/base/str.h"
 #include "common/bus/nodes.h"
+#include "common/daemon/dropped.h"
 #include "common/daemon/args.h"
 #include "common/daemon/core.h"
 #include "common/daemon/disk.h"
@@ -74,6 +75,7 @@ struct daemon_context {
     struct sd sd;
     struct sm sm;
     int exit_code;
+    bool has_dropped;
     void *self; /* what program->start returned */
     struct wheel_timer drain_timer;
     struct wheel_timer watchdog_timer;
@@ -271,6 +273,12 @@ void daemon_drained(struct daemon_context *context)
     if (context->sm.state == DAEMON_DRAINING) {
         daemon_end(context, DAEMON_EXIT_OK);
     }
+}
+
+void daemon_has_dropped(struct daemon_context *context)
+{
+    context->has_dropped = true;
+    dropped_tell(context->conf->run_dir);
 }
 
 void daemon_fail(struct daemon_context *context, const char *event, const char *detail)
@@ -654,6 +662,7 @@ static int daemon_run(struct daemon_context *self)
     wheel_cancel(loop_wheel(self->loop), &self->drain_timer);
     wheel_cancel(loop_wheel(self->loop), &self->watchdog_timer);
     wheel_cancel(loop_wheel(self->loop), &self->started_timer);
+    self->exit_code = self->has_dropped ? DAEMON_EXIT_FAILED : self->exit_code;
     log_info("stopped", "exit=%d", self->exit_code);
     sd_close(&self->sd);
     metrics_destroy(&self->metrics);

@@ -148,6 +148,9 @@ void daemon_report(struct daemon_context *context, struct span ask, struct buf *
 void daemon_set_readiness(struct daemon_context *context, struct span readiness);
 /* All open work is finished: stop the loop. */
 void daemon_drained(struct daemon_context *context);
+/* The stop has cost messages that the daemon had taken. Its exit code will be 1, and
+ * `adminctl down` fails. */
+void daemon_has_dropped(struct daemon_context *context);
 /* Call this when the process must not continue, for example after a failed sync. Logs the reason
  * and ends the loop with exit code 1, without draining. */
 void daemon_fail(struct daemon_context *context, const char *event, const char *detail);

@@ -15,6 +15,7 @@
 #include "frontd/catalog/timer_tables.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
+#include "frontd/stream/moves.h"
 #include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
 
@@ -99,7 +100,8 @@ static int check_reserved_name(struct session *self, const struct frame_view *vi
 static int check_large(struct session *self, const struct frame_view *view,
                        const struct publish_view *publish, const struct catalog_stream *stream)
 {
-    uint64_t most = stream_spec_view(stream->spec).record_max_bytes;
+    uint64_t most =
+        moves_is_relay(self, view->corr) ? 0 : stream_spec_view(stream->spec).record_max_bytes;
     struct span rest = publish->batch;
     for (struct batch_record record; batch_next(&rest, &record) == 1;) {
         if (most != 0 && record.raw.size > most) {

@@ -99,8 +99,9 @@ struct session {
     struct hash64 *by_corr;  /* open requests that want an answer; NULL until needed */
     uint64_t deferred_bytes; /* see stream/deferred.h */
     uint64_t publish_bytes;  /* bytes of Publish frames without an outcome */
-    uint64_t move_allowance; /* see stream/moves.h */
-    uint64_t held_job_bytes; /* the sum over its consumers */
+    int64_t move_balance;    /* see stream/moves.h; negative: it has spent from the advance */
+    uint64_t held_jobs;      /* the sum over its consumers */
+    uint64_t held_job_bytes; /* their size */
     uint64_t reply_bytes;    /* reserved in the output queue for replies */
     uint64_t page_bytes;     /* of the last records for it (crowd.h); 0: there were none */
     struct list channels;    /* struct channel */

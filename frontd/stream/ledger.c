@@ -51,13 +51,16 @@ static void bound(struct ledger *self)
     }
 }
 
-static void let_go(struct ledger *self, uint64_t first, uint64_t last)
+/* Returns how many of these messages were held. */
+static uint64_t let_go(struct ledger *self, uint64_t first, uint64_t last)
 {
-    if (first <= last) {
-        uint64_t known = ranges_clear_range(self->held, first, last);
-        self->forgotten -= min_u64(self->forgotten, last - first + 1 - known);
-        bound(self);
+    if (first > last) {
+        return 0;
     }
+    uint64_t known = ranges_clear_range(self->held, first, last);
+    self->forgotten -= min_u64(self->forgotten, last - first + 1 - known);
+    bound(self);
+    return known;
 }
 
 void ledger_delivered(struct ledger *self, const struct hot_delivery *delivery)
@@ -78,7 +81,7 @@ static void acknowledge(struct ledger *self, uint64_t first, uint64_t last)
          at = held.last + 1) {
         ranges_set(self->done[0], max_u64(at, held.first), min_u64(last, held.last), 0);
     }
-    let_go(self, first, last);
+    self->finished += let_go(self, first, last);
     if (ranges_count(self->done[0]) >= DONE_RANGES_MAX) {
         ranges_destroy(&self->done[1]);
         self->done[1] = self->done[0];
@@ -108,7 +111,8 @@ void ledger_ack(struct ledger *self, const struct ack_view *ack)
     }
     VIEW_EACH (nack, nack, ack->nacks) {
         struct offset_range_view range = offset_range_view(nack.range);
-        let_go(self, range.first, range.last);
+        uint64_t count = let_go(self, range.first, range.last);
+        self->finished += nack.reject ? count : 0;
         self->is_rewinding = self->is_strict;
     }
     for (struct view_list rest = ack->ranges; hot_range_next(&rest, &run);) {
@@ -159,7 +163,7 @@ void ledger_answered(struct ledger *self, struct span ack_ok)
 void ledger_commit(struct ledger *self, struct view_list ranges)
 {
     for (struct hot_range run; hot_range_next(&ranges, &run);) {
-        let_go(self, run.first, run.last);
+        self->finished += let_go(self, run.first, run.last);
     }
 }
 

@@ -14,6 +14,7 @@ struct ledger {
     bool is_transactional;
     bool is_rewinding;  /* strict order: a nack waits for its EVENT_REWOUND */
     uint64_t forgotten; /* so many held messages did not fit */
+    uint64_t finished;  /* acknowledged, rejected or committed since the caller has zeroed this */
 };
 
 /* Begin with what the client has said. */

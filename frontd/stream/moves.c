@@ -1,5 +1,5 @@
-/* moves: see the header. Owns session->move_allowance, and the counts of held jobs. Must never
- * let a session save up much more than it holds. */
+/* moves: see the header. Owns the session's move_balance, and the counts of held jobs. Must never
+ * pay for a job that was given back. */
 #include "frontd/stream/moves.h"
 
 #include "common/base/minmax.h"
@@ -11,12 +11,20 @@
 
 enum {
     JOB_EXTRA_BYTES = 64 << 10, /* a result may be larger than its job */
-    SAVINGS_MAX = 2 << 20,      /* beyond the jobs that are held */
+    SAVINGS_MAX = 2 << 20,      /* of the balance, and of the held jobs' extra bytes */
     OVERDRAFT_PARTS = 8,        /* of the quota */
     OVERDRAFT_MIN = 1 << 20,
     /* Until then, other frontds may not know that the quota is reached, and take all publishes. */
     SETTLE_MS = 12000,
 };
+
+static uint64_t allowance_of(const struct session *session)
+{
+    uint64_t advance =
+        session->held_job_bytes + min_u64(session->held_jobs * JOB_EXTRA_BYTES, SAVINGS_MAX);
+    int64_t bytes = (int64_t) advance + session->move_balance;
+    return bytes > 0 ? (uint64_t) bytes : 0;
+}
 
 void moves_earn(struct session *session, uint64_t jobs, uint64_t bytes)
 {
@@ -26,29 +34,42 @@ void moves_earn(struct session *session, uint64_t jobs, uint64_t bytes)
 void moves_hold(struct channel *channel, uint64_t jobs, uint64_t bytes)
 {
     moves_let_go(channel);
+    if (channel->comeback.token == 0) { /* it has no ledger that says how its jobs end */
+        moves_earn(channel->session, jobs, bytes);
+        return;
+    }
     channel->held_jobs += jobs;
     channel->held_job_bytes += bytes;
+    channel->session->held_jobs += jobs;
     channel->session->held_job_bytes += bytes;
-    moves_earn(channel->session, jobs, bytes);
 }
 
 void moves_let_go(struct channel *channel)
 {
-    uint64_t jobs = ranges_total(channel->comeback.ledger.held);
-    if (jobs >= channel->held_jobs) {
+    struct ledger *ledger = &channel->comeback.ledger;
+    uint64_t gone = channel->held_jobs - min_u64(channel->held_jobs, ranges_total(ledger->held));
+    uint64_t finished = min_u64(gone, ledger->finished);
+    ledger->finished = 0;
+    if (gone == 0) {
         return;
     }
-    uint64_t bytes = channel->held_job_bytes / channel->held_jobs * jobs;
-    channel->session->held_job_bytes -= channel->held_job_bytes - bytes;
-    channel->held_job_bytes = bytes;
-    channel->held_jobs = jobs;
-    moves_refund(channel->session, 0); /* applies the lower limit */
+    uint64_t job_bytes = channel->held_job_bytes / channel->held_jobs;
+    uint64_t bytes = gone == channel->held_jobs ? channel->held_job_bytes : gone * job_bytes;
+    channel->held_jobs -= gone;
+    channel->held_job_bytes -= bytes;
+    channel->session->held_jobs -= gone;
+    channel->session->held_job_bytes -= bytes;
+    moves_earn(channel->session, finished, finished * job_bytes);
+}
+
+bool moves_is_relay(const struct session *session, uint64_t corr)
+{
+    return session->is_owner && session_is_marked(session, corr, SESSION_CORR_OWN);
 }
 
 bool moves_allow(const struct session *session, uint64_t corr)
 {
-    bool is_relay = session->is_owner && session_is_marked(session, corr, SESSION_CORR_OWN);
-    return session->move_allowance != 0 || is_relay;
+    return allowance_of(session) != 0 || moves_is_relay(session, corr);
 }
 
 /* A transaction with receipts may come on another connection than its jobs. */
@@ -83,15 +104,15 @@ bool moves_has_jobs(const struct catalog_stream *stream)
 
 uint64_t moves_spend(struct session *session, uint64_t bytes)
 {
-    uint64_t cost = min_u64(bytes, session->move_allowance);
-    session->move_allowance -= cost;
+    uint64_t cost = min_u64(bytes, allowance_of(session));
+    session->move_balance -= (int64_t) cost;
     return cost;
 }
 
 void moves_refund(struct session *session, uint64_t cost)
 {
-    session->move_allowance =
-        min_u64(session->move_allowance + cost, session->held_job_bytes + SAVINGS_MAX);
+    int64_t balance = session->move_balance + (int64_t) cost;
+    session->move_balance = balance < SAVINGS_MAX ? balance : SAVINGS_MAX;
 }
 
 bool moves_fit_quota(struct moves_overdraft *self, uint64_t bytes, uint64_t quota_bytes,

@@ -2,10 +2,13 @@
  * full (common/store/working_room.h) or a quota of bytes is reached. Otherwise a worker that
  * publishes a result for each job could never make room.
  *
- * A session earns an *allowance* with each job: a message from a stream that removes what is
- * acknowledged. Each publish spends from the allowance, also while there is room. So a client that
- * mostly publishes has none left when the disk is full. A session can save up the size of the jobs
- * that it holds, and little more. So it can publish all results of a batch before it acknowledges. */
+ * A job is a message from a stream that removes what is acknowledged. A session earns an
+ * *allowance* with each job that it finishes. It gets that amount in advance while it holds the
+ * job, so it can publish all results of a batch before it acknowledges. A job that is given back
+ * earns nothing, so a worker that retries it for ever cannot publish for ever.
+ *
+ * Each publish spends from the allowance, also while there is room. So a client that mostly
+ * publishes has none left when the disk is full. */
 #ifndef FRONTD_STREAM_MOVES_H
 #define FRONTD_STREAM_MOVES_H
 
@@ -21,6 +24,8 @@ void moves_hold(struct channel *channel, uint64_t jobs, uint64_t bytes);
 void moves_let_go(struct channel *channel);
 /* The session has finished so many jobs. */
 void moves_earn(struct session *session, uint64_t jobs, uint64_t bytes);
+/* Does the session's frame with this corr come from AMQP's relay? */
+bool moves_is_relay(const struct session *session, uint64_t corr);
 /* Is the session's frame with this corr a move? */
 bool moves_allow(const struct session *session, uint64_t corr);
 /* The same for any frame that adds records. */

@@ -451,6 +451,8 @@ void to_logd_publish(struct to_logd *self, struct request *request,
                WITH(stream_id, uuid_span(&stream->id)), .transactional = publish->transactional,
                .transaction_id = publish->transaction_id, .imported = publish->imported,
                .moves = request->session != NULL && moves_allow(request->session, request->corr),
+               .relayed =
+                   request->session != NULL && moves_is_relay(request->session, request->corr),
                .tells_timers = request->answer == FRAME__TIMERS_OK);
     if (has_shares(self, stream)) {
         shares_take(self->frontd->shares, request, stream, SHARE_PUBLISHES, batch->bytes.size);

@@ -643,6 +643,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->is_urgent = meta.ask.urgent;
     publish->deletes = meta.ask.deletes;
     publish->is_move = meta.ask.moves;
+    publish->is_relayed = meta.ask.relayed;
     publish->is_needed = meta.ask.at_quota;
     if (meta.ask.tells_timers) {
         publish->sent = slice_ref(&message->body);

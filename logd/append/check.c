@@ -308,8 +308,8 @@ int publish_check_batch(struct publish *publish, uint32_t *ret_record, struct bu
     } else if (record_bytes_max != 0 && record_bytes_max < limits.record_bytes_max) {
         limits.record_bytes_max = record_bytes_max;
     }
-    if (publish->own !=
-        NULL) { /* the daemon adds its headers to a stored record, so no limits apply */
+    /* The server adds its headers to a record that it has accepted, so no limits apply. */
+    if (publish->own != NULL || publish->is_relayed) {
         limits.batch_bytes_max = UINT32_MAX;
         limits.records_max = UINT32_MAX;
         limits.record_bytes_max = UINT32_MAX;

@@ -58,6 +58,7 @@ struct publish {
     bool deletes;         /* as in LogPublish */
     bool is_move;         /* it may use the working room of a full disk */
     bool is_needed;       /* publishers wait for the space that it frees */
+    bool is_relayed;      /* AMQP's relay has added headers to a stored record */
     bool is_large;        /* see common/wire/large.h */
     struct origin origin; /* only in clusters in which streams can have several replicas */
     bool is_past;         /* a later publish of its producer is stored, so this one must not be */

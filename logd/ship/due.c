@@ -60,7 +60,9 @@ static uint64_t due_bytes(const struct due_queue *self, const struct stream *str
     uint64_t offset = due_skip_lost(stream, begin);
     uint64_t bytes = offset != begin; /* lost records have none, but must be skipped */
     uint64_t enough = self->is_crowded ? options->ship_above / CROWDED_PART : options->ship_above;
-    bool is_wanted = begin < stream->ship.upto;
+    /* A full disk may hold nothing but small streams. */
+    bool is_wanted =
+        begin < stream->ship.upto || (self->is_crowded && journal_is_full(self->logd->journal));
     while (bytes < options->ship_above && !stream_is_repairing(stream, offset) &&
            (place = chunks_find(self->logd->chunks, &stream->id, offset)) != NULL &&
            place->first <= offset) {

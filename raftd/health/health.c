@@ -205,7 +205,14 @@ static void check_problems(struct decision *self, uint32_t node,
                         node, table[i].text);
         }
     }
-    struct span cause = daemon_report_why(daemon, RAILGUN__DAEMON_PROBLEM__KIND__CERTIFICATE);
+    struct span cause = daemon_report_why(daemon, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL);
+    if (cause.size != 0) {
+        struct reason reason = about(REASON_DISK_FULL, node);
+        reason.remedy = "that space returns when the object store works: adminctl store check";
+        reasons_add(self->reasons, reason, "on the full disk of node %" PRIu32 ", %.*s", node,
+                    TEXT(cause));
+    }
+    cause = daemon_report_why(daemon, RAILGUN__DAEMON_PROBLEM__KIND__CERTIFICATE);
     if (cause.size != 0) {
         reasons_add(self->reasons, about(REASON_CERTIFICATE_UNUSABLE, node),
                     "node %" PRIu32 " cannot use its certificate: %.*s", node, TEXT(cause));

@@ -79,7 +79,7 @@ def jam(node: Node, queue: str) -> None:
     fill(node, queue)
     with Wire(node) as wire:
         wire.call(Queue.Declare(queue="bait"))
-        wire.send(message("bait", "job"))
+        wire.send(*(message("bait", "job") for _job in range(100)))
         wire.call(Confirm.Select())
         wire.call(Basic.Qos(prefetch_count=1))
         wire.consume("bait")
@@ -87,7 +87,7 @@ def jam(node: Node, queue: str) -> None:
             wire.send(message(queue, os.urandom(800_000)))
             if isinstance(wire.read(), Connection.Blocked):
                 break
-            wire.send(Basic.Reject(job.delivery_tag, requeue=True))
+            wire.send(Basic.Ack(job.delivery_tag))
     assert not is_refused(node, "bait")  # it is not durable, so it may take the rest
 
 

@@ -3,10 +3,12 @@
 
 import json
 import os
-import signal
+import re
 import socket
 import subprocess
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from functools import partial
 
 from amqp_health_test import fill, is_refused, main_with_own_mounts, small_node
 from amqp_monitor_test import channel_of
@@ -30,18 +32,20 @@ def delayed(body: bytes, delay_ms: int) -> bytes:
     return bytes(message("", body, "later", headers={"x-delay": delay_ms}))
 
 
+def takes(node: Node, stream: str, record: bytes) -> bool:
+    command = node.command("pub", stream, "--whole")
+    return subprocess.run(command, input=record, capture_output=True, check=False).returncode == 0
+
+
 def fill_with_jobs(node: Node) -> int:
     """Return how many jobs the queue `jobs` has. Each begins with its number."""
     with Wire(node) as wire:
         wire.declare("jobs")
         wire.declare("results")
     count = 0
-    while True:
-        job = b"%8d" % count + os.urandom(4 * NOISE_BYTES)
-        command = node.command("pub", "jobs", "--whole")
-        if subprocess.run(command, input=job, capture_output=True, check=False).returncode != 0:
-            return count
+    while takes(node, "jobs", b"%8d" % count + os.urandom(4 * NOISE_BYTES)):
         count += 1
+    return count
 
 
 def work_off(node: Node, count: int) -> None:
@@ -115,29 +119,105 @@ def test_delayed_messages_drain_a_full_disk_and_can_be_cancelled(_: Node) -> Non
         assert name not in node.adminctl("timer", "ls", "_amqp.relay")
 
 
+def set_store(node: Node) -> None:
+    (node.dir / "store").mkdir()
+    node.adminctl("store", "set", f"dir:{node.dir}/store")
+    node.adminctl("store", "ship")
+
+
+def health(node: Node) -> str:
+    command = node.command("cluster", "status")
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+
 def test_delayed_messages_drain_a_small_disk_while_the_store_is_down(_: Node) -> None:
     count = 120
     with small_node() as node, Wire(node) as wire, Wire(node) as reader:
-        store = node.dir / "store"
-        store.mkdir()
-        node.adminctl("store", "set", f"dir:{store}")
         declare_delayed(wire, "due")
-        node.adminctl("store", "ship")
-        tierd = next(
-            daemon["pid"]
-            for daemon in json.loads(node.adminctl("status", "-o", "json"))["daemons"]
-            if daemon["daemon"].startswith("tierd")
-        )
-        os.kill(tierd, signal.SIGSTOP)
-        try:
+        set_store(node)
+        with node.hang("tierd"):
             wire.send(*(delayed(b"%8d" % i + os.urandom(NOISE_BYTES), 8000) for i in range(count)))
             reader.consume("due", no_ack=True)
             arrived: set[int] = set()
             while arrived != set(range(count)):
                 arrived.add(int(reader.read(Basic.Deliver).body[:8]))
-        finally:
-            os.kill(tierd, signal.SIGCONT)
         assert "database failed" not in (node.dir / "log/logd.log").read_text()
+
+
+def test_health_names_the_space_that_fired_timers_hold_until_their_upload(_: Node) -> None:
+    count = 130  # more than the disk takes without uploads
+    with small_node() as node, Wire(node) as wire, Wire(node) as reader:
+        declare_delayed(wire, "due")
+        set_store(node)
+        reader.consume("due", no_ack=True)
+
+        def pass_one_by_one() -> None:
+            for number in range(count):
+                wire.send(delayed(b"%8d" % number + os.urandom(NOISE_BYTES), 1))
+                assert int(reader.read(Basic.Deliver).body[:8]) == number
+
+        with ThreadPoolExecutor() as pool:
+            with node.hang("tierd"):
+                passing = pool.submit(pass_one_by_one)
+                wait_for(lambda: re.search(r"[6-9] MiB .* wait for their upload", health(node)))
+            passing.result()
+        wait_for(lambda: not node.metric("journal_full"))
+
+
+def test_a_full_disk_uploads_small_streams(_: Node) -> None:
+    with small_node() as node:
+        set_store(node)
+        for name in (f"s{number}" for number in range(40)):
+            node.adminctl("stream", "ensure", name)
+            wait_for(partial(takes, node, name, os.urandom(8 * NOISE_BYTES)))
+            wait_for(partial(takes, node, name, b"the last record stays on the disk"))
+
+
+def test_a_job_that_is_requeued_for_ever_leaves_the_working_room_to_others(_: Node) -> None:
+    with small_node() as node, Wire(node) as wire:
+        wire.declare("poison", [bytes(4 * NOISE_BYTES)])
+        wire.declare("reports")
+        count = fill_with_jobs(node)
+        fill(node, "reports")
+        wire.call(Confirm.Select())
+        wire.consume("poison")
+        stored = 0
+        while True:
+            job = wire.read(Basic.Deliver)
+            wire.send(message("reports", os.urandom(NOISE_BYTES)))
+            if isinstance(wire.read(), Connection.Blocked):
+                break
+            stored += 1
+            wire.send(Basic.Reject(job.delivery_tag, requeue=True))
+        assert stored == 5  # the job's size plus 64 KiB, rounded up
+        work_off(node, count)
+
+
+def test_the_dead_letter_of_the_largest_message_arrives(_: Node) -> None:
+    def fill_up(queue: str) -> list[int]:
+        """Search for the largest body that the queue takes. Return the sizes that it has got."""
+        sizes, low, high = [], 0, 4 << 20
+        while high - low > 1:
+            size = (low + high) // 2
+            wire.send(message(queue, bytes(size)))
+            if isinstance(wire.read(), Basic.Ack):
+                sizes.append(low := size)
+            else:
+                high = size
+        return sizes
+
+    env = {"RAILGUN_LOGD_JOURNAL_FILE_SIZE": "4M", "RAILGUN_LOGD_LIMITS_BATCH_SIZE": "1M"}
+    with Node("--amqp-port", "0", env=env) as node, Wire(node) as wire, Wire(node) as reader:
+        wire.call(Confirm.Select())
+        for queue in "wide", "narrow":
+            route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{queue}.dead"}
+            wire.declare(f"{queue}.dead")
+            wire.declare(queue, **route, **{"x-message-ttl": 1})
+            for name in (queue, f"{queue}.dead") if queue == "narrow" else ():
+                node.adminctl("stream", "set", name, "--record-max", "1K")
+            reader.consume(f"{queue}.dead", no_ack=True)
+            sizes = fill_up(queue)
+            assert [len(reader.read(Basic.Deliver).body) for _size in sizes] == sizes != []
 
 
 def test_a_producer_that_holds_a_job_cannot_use_up_the_working_room(_: Node) -> None:
@@ -173,11 +253,58 @@ def test_a_stop_reports_publishes_that_wait_and_keeps_their_job(_: Node) -> None
             down = subprocess.run(node.command("down"), capture_output=True, check=False)
             assert down.returncode != 0 and b"could not store" in down.stderr, down
             assert wire.read(Connection.Close, skipped=BLOCKING).reply_code == 320
+            assert 'event="stopped" exit=1' in node.log()
         node.up()
         with Wire(node) as wire:
             wire.consume("jobs")
             assert wire.numbers(1) == [7]
         node.adminctl("down")
+
+
+def test_a_stop_confirms_nothing_to_publishers_that_wait(_: Node) -> None:
+    result = message("results", "done")
+    close = method(Connection.Close(200, "", 0, 0), 0)
+    with Node("--amqp-port", "0") as node, ExitStack() as stack:
+        wires = plain, closing, committing, crossing = [
+            stack.enter_context(Wire(node)) for _wire in range(4)
+        ]
+        plain.declare("results")
+        node.adminctl("stream", "freeze", "results")
+        committing.call(Tx.Select())
+        plain.send(result)
+        closing.send(result, Channel.Close(200, "", 0, 0))
+        committing.send(result, Tx.Commit())
+        crossing.send(result)
+        for wire in wires:
+            wire.read(Connection.Blocked)
+        with subprocess.Popen(node.command("down"), stderr=subprocess.PIPE) as down:
+            for wire in wires:
+                assert wire.read(Connection.Close).reply_code == 320
+            crossing.send(close)
+        assert down.returncode != 0
+        for wire in wires:
+            with suppress(ConnectionResetError):
+                while wire.file.peek(1):
+                    wire.read(Connection.Close, skipped=BLOCKING)
+
+
+def test_a_job_whose_result_is_never_stored_reaches_its_delivery_limit(node: Node) -> None:
+    limits = {"x-queue-type": "quorum", "x-delivery-limit": 2}
+    route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "hopeless.dead"}
+    with Wire(node) as wire:
+        wire.declare("hopeless.dead")
+        wire.declare("hopeless.results")
+        wire.declare("hopeless", [7], **limits, **route)
+        node.adminctl("stream", "set", "hopeless.results", "--record-max", "1K")
+        wire.call(Confirm.Select())
+        wire.consume("hopeless")
+        wire.consume("hopeless.dead")
+        for _attempt in range(3):
+            job = wire.read(Basic.Deliver)
+            assert job.consumer_tag == "hopeless"
+            wire.send(message("hopeless.results", b"x" * 5000), Basic.Ack(job.delivery_tag))
+            wire.read(Basic.Nack)
+        assert wire.read(Basic.Deliver).consumer_tag == "hopeless.dead"
 
 
 def test_a_publish_that_fails_closes_its_connection_and_gives_its_job_back(node: Node) -> None:

@@ -4,7 +4,8 @@
  * A job often publishes its result without a confirm, perhaps on another channel. So a verdict that
  * ends a job is postponed until the connection's earlier publishes have their outcomes: a crash
  * then repeats the job. The prefetch limits the number of such jobs. If a publish fails, the jobs
- * behind it are given back. */
+ * behind it are given back. If repeating the publish cannot help, that counts as a failure of the
+ * first job, so that a delivery limit ends its attempts. */
 #include "frontd/amqp/core/consumer.h"
 
 #include <inttypes.h>
@@ -24,7 +25,6 @@ struct amqp_delivery {
     uint64_t offset;
     uint64_t sent_ms;
     enum verdict verdict;
-    uint32_t bytes;
     uint64_t serial; /* of the command with the verdict */
 };
 
@@ -72,27 +72,27 @@ static int tag_compare(const void *a, const void *b)
     return (one > other) - (one < other);
 }
 
-void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset, size_t bytes)
+void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset)
 {
     struct amqp_channel *channel = consumer->channel;
-    add(&channel->unacked,
-        (struct amqp_delivery){channel->last_tag, consumer, offset,
-                               .sent_ms = amqp_now_ms(channel->client), .bytes = (uint32_t) bytes});
+    add(&channel->unacked, (struct amqp_delivery){channel->last_tag, consumer, offset,
+                                                  .sent_ms = amqp_now_ms(channel->client)});
     amqp_prefetch_count(consumer, true);
 }
 
 static void carry_out(const struct amqp_delivery *delivery)
 {
     struct gateway_consumer *member = &delivery->consumer->member;
-    const struct amqp_client *client = delivery->consumer->channel->client;
+    struct amqp_client *client = delivery->consumer->channel->client;
     bool follows_failure =
         delivery->serial > client->failed_serial && delivery->serial <= client->failed_until_serial;
     delivery->consumer->has_finished_some |= delivery->verdict != REQUEUE && !follows_failure;
-    if (delivery->verdict != REQUEUE && follows_failure) {
+    if (delivery->verdict != REQUEUE && follows_failure && client->blames_next_job) {
+        client->blames_next_job = false;
+        verdicts_retry(&member->verdicts, delivery->offset, delivery->offset, 0);
+    } else if (delivery->verdict != REQUEUE && follows_failure) {
         verdicts_return(&member->verdicts, delivery->offset, delivery->offset);
     } else if (delivery->verdict == ACCEPT) {
-        /* Without a prefetch limit, no new delivery follows that would earn this. */
-        moves_earn(client->gateway.session, 1, delivery->bytes);
         gateway_consumer_accept(member, delivery->offset);
     } else if (delivery->verdict == REQUEUE) {
         verdicts_retry(&member->verdicts, delivery->offset, delivery->offset, 0);

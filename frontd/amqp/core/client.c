@@ -4,7 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
-#include "common/daemon/dropped.h"
+#include "common/daemon/daemon.h"
 #include "common/daemon/report.h"
 #include "common/run/log.h"
 #include "common/wire/client.view.h"
@@ -341,7 +341,7 @@ static void report_dropped(const struct amqp_client *self)
               "address=%s messages=%" PRIu64 " action=\"they are dropped\"",
               self->gateway.session->address_text, count);
     if (frontd->is_draining) {
-        dropped_tell(frontd->settings->daemon.run_dir);
+        daemon_has_dropped(frontd->context);
     }
 }
 

@@ -111,7 +111,7 @@ void amqp_prefetch_fill(struct amqp_consumer *self);
 gateway_step_fn amqp_ack; /* also nack and reject */
 gateway_step_fn amqp_recover;
 /* The channel's last tag stands for this record. */
-void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset, size_t bytes);
+void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset);
 /* Carry out the postponed verdicts that need wait no longer. */
 void amqp_acks_resume(struct amqp_channel *self);
 amqp_condition_fn amqp_acks_are_done;              /* none is postponed */

@@ -57,7 +57,7 @@ static void send_record(struct amqp_consumer *self, const struct record_walk *wa
         buf_append(&self->unwritten, span_make(&item, sizeof(item)));
         list_push_once(&client->unwritten, &self->of_unwritten);
     } else {
-        amqp_acks_await(self, walk->offset, message.body.size);
+        amqp_acks_await(self, walk->offset);
     }
 }
 

@@ -84,6 +84,7 @@ struct amqp_client {
     /* Verdicts with a serial above the first, up to the second, have followed a failed publish. */
     uint64_t failed_serial;
     uint64_t failed_until_serial;
+    bool blames_next_job; /* that publish can never be stored, and no job has failed for it yet */
     /* consumer.c */
     struct list touched;   /* consumers that may have something to send */
     struct list unwritten; /* those with no_ack whose deliveries are in the output queue */

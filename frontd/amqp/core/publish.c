@@ -7,6 +7,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/base/refusals.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
 
@@ -55,6 +56,7 @@ static void note_failure(const struct amqp_command *command, int error)
     client->failed_serial =
         has_earlier ? min_u64(client->failed_serial, command->serial) : command->serial;
     client->failed_until_serial = max_u64(client->failed_until_serial, client->last_serial);
+    client->blames_next_job = refusal_of(error, span_of("")) != REFUSAL_WAITS;
     if (command->sequence != 0) {
         return;
     }

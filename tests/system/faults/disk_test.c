@@ -124,9 +124,6 @@ static char *payload_new(void)
     return payload;
 }
 
-/* For tests whose ballast takes all free space: it would keep the working room for good. */
-#define NO_WORKING_ROOM "journal.working_room=0"
-
 static struct node *node_on_small_disk(void)
 {
     struct node *node = node_new();
@@ -200,7 +197,6 @@ TEST_WITHIN(an_old_record_of_another_stream_does_not_keep_the_space_of_a_deleted
         return;
     }
     ballast_put(node, 1, BALLAST_MIB * MIB);
-    node_set(node, NODE_LOGD, NO_WORKING_ROOM);
     node_start_all(node);
     struct raw *raw = raw_open(node);
     char *payload = payload_new();
@@ -247,7 +243,6 @@ TEST_WITHIN(removing_records_makes_room_on_a_full_disk, 120)
         return;
     }
     ballast_put(node, 1, BALLAST_MIB * MIB);
-    node_set(node, NODE_LOGD, NO_WORKING_ROOM);
     node_start_all(node);
     struct raw *raw = raw_open(node);
     char *payload = payload_new();
@@ -489,7 +484,6 @@ TEST_WITHIN(a_full_disk_gets_the_room_of_removed_records_behind_a_file_of_kept_o
     node_set(node, NODE_LOGD, "journal.file_size=4M");
     node_set(node, NODE_LOGD, "journal.reserve=10M");
     node_set(node, NODE_LOGD, "journal.disk_free=8M");
-    node_set(node, NODE_LOGD, NO_WORKING_ROOM);
     node_start_all(node);
     node_expect(node,
                 "$A stream ensure kept && $A stream ensure t --table && for n in $(seq 9); do "
