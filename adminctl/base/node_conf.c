@@ -59,8 +59,8 @@ const char *node_settings_dir(const char *dir, char out[NODE_PATH_MAX])
     return is_further ? str_format(out, NODE_PATH_MAX, "%s/shared", dir) : dir;
 }
 
-/* Returns true if the file has the key, even with a value that is no text. */
-static bool read_key(const char *dir, const char *daemon, const char *key, struct buf *out)
+/* Append the text that a daemon's file in `dir` has for the key, if it has any. */
+static void read_key(const char *dir, const char *daemon, const char *key, struct buf *out)
 {
     char path[NODE_PATH_MAX];
     LOCAL_BUF(text);
@@ -68,23 +68,14 @@ static bool read_key(const char *dir, const char *daemon, const char *key, struc
     config_t config;
     unsigned line = 0;
     const char *value = NULL;
-    bool has_key = false;
     const char *part = STR_FORMAT(64, "%s.conf", daemon);
     if (node_path(dir, part, path) == 0 && node_conf_load(path, NODE_CONF_BYTES_MAX, &text) == 0 &&
         conf_text_parse(buf_span(&text), &config, &line, &problem) == 0) {
         if (config_lookup_string(&config, key, &value) == CONFIG_TRUE) {
             buf_append_text(out, value);
         }
-        has_key = config_lookup(&config, key) != NULL;
         config_destroy(&config);
     }
-    return has_key;
-}
-
-bool node_conf_has(const char *etc, const char *daemon, const char *key)
-{
-    LOCAL_BUF(value);
-    return read_key(etc, daemon, key, &value);
 }
 
 void node_conf_read(const char *dir, const char *daemon, const char *key, struct buf *out)

@@ -144,10 +144,10 @@ static void tell_gains(const char *rule)
     const char *gain = rule_gain(span_of(rule));
     struct span lost = rule_lost_partitions(span_of(rule));
     if (gain != NULL) {
-        ctl_note("saved at level 5, rule '%s' gains %s", rule, gain);
+        ctl_note("saved again, rule '%s' gains %s", rule, gain);
     }
     if (lost.size != 0) {
-        ctl_note("saved at level 5, rule '%s' no longer covers partitions such as %.*s._p1", rule,
+        ctl_note("saved again, rule '%s' no longer covers partitions such as %.*s._p1", rule,
                  (int) lost.size, lost.data);
     }
 }

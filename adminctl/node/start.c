@@ -27,7 +27,6 @@
 #include "common/store/fs.h"
 #include "common/store/lock.h"
 #include "common/wire/cluster.h"
-#include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
@@ -284,37 +283,19 @@ void start_put(const char *dir, const struct scale *scale, struct output *out)
     output_number(out, "pid", (uint64_t) node_owner(dir));
 }
 
-/* Say what the gateway lacks with the data of an earlier version. */
-static void tell_level(struct ctl *ctl, const char *dir, const struct scale *scale)
+/* Does the node wait for other nodes to raise the level of old data? Then print the remedy. Its
+ * start must succeed nevertheless, so that a script goes on to start the other nodes. */
+static bool awaits_level(struct ctl *ctl, const char *dir)
 {
-    bool has_kafka = scale->gateway[SCALE_KAFKA][0] != '\0';
-    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    LOCAL_MESSAGE(Railgun__ClusterOk, status);
     ctl->is_quiet = true;
-    bool has_level = health_ask_once(ctl, NULL, &answer) == 0 && answer->has_level;
-    bool is_old = has_level && answer->level < CLUSTER_LEVEL_GROUPS;
+    bool waits = health_ask_once(ctl, NULL, &status) == 0 && status->n_nodes > 1 &&
+                 health_is_old_level(status);
     ctl->is_quiet = false;
-    bool lacks_queues =
-        scale->gateway[SCALE_AMQP][0] != '\0' && has_level && answer->level < CLUSTER_LEVEL_QUEUES;
-    if (lacks_queues && answer->n_nodes > 1) {
-        ctl_note("AMQP's queues need level 6. When all nodes have this version and need not go "
-                 "back, run: %s",
-                 HINT("adminctl --dir '%s' cluster upgrade", dir));
-    } else if (lacks_queues) {
-        ctl_note("the first queue or exchange of an AMQP client raises the data to level 6; "
-                 "afterwards you cannot go back to version 0.4.0");
-    } else if (is_old && answer->n_nodes > 1) {
-        ctl_note("the cluster has level 2, so it refuses Kafka's producers and JetStream. When all "
-                 "nodes have this version, run: %s",
-                 HINT("adminctl --dir '%s' cluster upgrade", dir));
-    } else if (is_old) {
-        ctl_note("the data have level 2. The first NATS or Kafka client that needs level 3 raises "
-                 "it; afterwards you cannot go back to version 0.1.0");
-    } else if (has_kafka && has_level && answer->level < CLUSTER_LEVEL_FOUR) {
-        ctl_note("the data have level 3, so Kafka has no SCRAM and no large records, and its "
-                 "groups lose their members in a restart. When all nodes have this version and "
-                 "need not go back, run: %s",
-                 HINT("adminctl --dir '%s' cluster upgrade", dir));
+    if (waits) {
+        health_tell_old_level(dir, status);
     }
+    return waits;
 }
 
 /* In the parent of a detached supervisor: wait for the line that it writes. */
@@ -337,7 +318,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     /* All daemons are ready. Now wait until they are connected to one another. */
     ctl->dir = dir;
     uint64_t until = ctl_now_ms() + MEET_TIMEOUT_MS;
-    bool is_up = ctl_node_is_up(ctl);
+    bool is_up = ctl_node_is_up(ctl) || awaits_level(ctl, dir);
     while (!is_up && ctl_now_ms() < until) {
         (void) poll(NULL, 0, LOOK_MS);
         is_up = ctl_node_is_up(ctl);
@@ -360,9 +341,6 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     int result = tell_clients(ctl, dir);
     if (result != 0) {
         return result;
-    }
-    if (scale_has_gateway(&options->scale)) {
-        tell_level(ctl, dir, &options->scale);
     }
     struct output *out = report_object(ctl);
     output_text(out, "node", span_of("ready"));

@@ -394,7 +394,7 @@ static int stream_repair(struct ctl *ctl)
 int stream_repair_check_hold(struct ctl *ctl, bool *ret_is_due)
 {
     struct repairing self = {.census = {.ctl = ctl}, .only_checks = true};
-    int result = census_ask_mode(&self.census);
+    int result = census_refresh(&self.census);
     if (result == 0 && self.census.is_on_hold) {
         result = census_take(&self.census);
         result = result == 0 ? select_streams(&self) : result;
@@ -428,7 +428,7 @@ int stream_repair_catch_up(struct ctl *ctl, bool may_wait, bool *ret_waits)
                              .only_checks = true};
     struct census *census = &self.census;
     bool is_needed = false;
-    int result = census_ask_mode(census);
+    int result = census_refresh(census);
     result = result == 0 && census->is_set_back ? census_take(census) : result;
     if (result == 0 && census->lost != NULL && census->lost->n_changes != 0) {
         result = select_streams(&self);

@@ -734,14 +734,14 @@ static bool acks_take_again(struct rg_consumer *consumer, uint64_t first, uint64
 }
 
 /* Returns the server's first error for an offset in this range. Messages that the group cannot
- * delay (ERR_DELAY_FULL) or reject (ERR_BAD_CONFIG) stay with the caller. */
+ * reject (ERR_BAD_CONFIG) stay with the caller. */
 static int results_read(struct ack_book *book, struct span body, uint64_t first, uint64_t last)
 {
     int result = 0;
     VIEW_EACH (ack_result, one, ack_ok_view(body).results) { /* ExtendOk has the same field */
         int code = error_of_wire(one.code);
         bool is_asked = one.first <= last && one.last >= first;
-        bool is_kept = code == ERR_DELAY_FULL || (code == ERR_BAD_CONFIG && is_asked);
+        bool is_kept = code == ERR_BAD_CONFIG && is_asked;
         if (is_kept && one.first != 0 && one.first <= one.last) {
             lock_take(&book->lock);
             ranges_set(book->delivered, one.first, one.last, 0);

@@ -10,7 +10,6 @@
 #include "common/access/rules.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
-#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
@@ -258,7 +257,7 @@ static int draft_change(struct draft *draft, const Railgun__Access *change)
     case RAILGUN__ACCESS__OP__DELETE_USER:
         return draft_delete_user(draft);
     default:
-        return draft_refuse(draft, ERR_BAD_REQUEST, PHRASE_UNKNOWN_CHANGE);
+        return draft_refuse(draft, ERR_BAD_REQUEST, "op: this is no change");
     }
 }
 

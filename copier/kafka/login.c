@@ -92,21 +92,6 @@ rd_kafka_conf_t *login_conf(const char *secret, struct buf *why)
     return conf;
 }
 
-void login_explain(const char *error, char cause[TEXT_SIZE])
-{
-    enum { SCRAM_VERSION = 0x02060100 }; /* earlier ones repeat their nonce */
-    if (rd_kafka_version() < SCRAM_VERSION && strstr(error, "invalid credentials") != NULL &&
-        strstr(error, "SCRAM") != NULL) {
-        (void) str_format(cause, TEXT_SIZE,
-                          "librdkafka %s cannot log in at Kafka 4 with SCRAM, even with the right "
-                          "password: install 2.6.1 or later (docs/operate/install.md), or use "
-                          "PLAIN or a client certificate. At an older Kafka, check the password",
-                          rd_kafka_version_str());
-    } else {
-        (void) str_format(cause, TEXT_SIZE, "%s", error);
-    }
-}
-
 bool login_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client, struct buf *why)
 {
     char name[TEXT_SIZE];
