@@ -146,7 +146,7 @@ struct rg_options {
     uint64_t send_buffer_bytes;
     /* If the outcome of a batch is unknown and all its messages have IDs, repeat it until its
      * deadline. Later batches may overtake it. If the stream has no deduplication or was replaced,
-     * the result is RG_ERR_TIMEOUT (but servers of earlier releases may store duplicates). */
+     * the result is RG_ERR_TIMEOUT. */
     bool repeat_with_ids;
     const char *namespace_; /* the user's namespace, else "default". Invalid: RG_ERR_USAGE */
     /* Called when the connection is lost (up = false, with the reason) or made again. Called once
@@ -344,7 +344,7 @@ struct rg_reader;
 /* Read a stream in order, without a group. The default start is the first record. */
 int rg_reader_open(struct rg_client *client, const char *stream, struct rg_start start,
                    struct rg_reader **ret_reader);
-/* Which records to read. Zeroed fields mean all. An older server gives RG_ERR_UNSUPPORTED. */
+/* Which records to read. Zeroed fields mean all. */
 struct rg_read_options {
     /* Matchers with commas between them, of which the key must match one. Keys are words
      * between dots: "*" stands for one word, "#" for any number, as in "eu.*.paid,us.#". */
@@ -473,8 +473,7 @@ int rg_consume(struct rg_client *client, const char *stream, const char *group,
 /* Nothing is delivered ahead: the consumer gets messages only by rg_consumer_pull. */
 #define RG_CONSUME_ON_DEMAND 2U
 /* Like rg_consume. A new group gets only records whose keys match `filter`: see rg_group_keys. An
- * existing group must have this filter. NULL: any filter. `flags`: 0, or those
- * above with `|`. RG_ERR_UNSUPPORTED: the cluster needs an upgrade (docs/operate/upgrade.md). */
+ * existing group must have this filter. NULL: any filter. `flags`: 0, or those above with `|`. */
 int rg_consume_with(struct rg_client *client, const char *stream, const char *group,
                     const struct rg_consume_options *options, const char *filter, unsigned flags,
                     struct rg_consumer **ret_consumer);
@@ -507,9 +506,8 @@ struct rg_nack {
     const char *reason; /* for people; may be NULL */
 };
 /* Like rg_nack, with more options. rg_nack_sync returns when the nack is durable. It has the errors
- * of rg_ack_sync and two more, after which you keep the messages. RG_ERR_BAD_CONFIG: `reject`, but
- * no dead-letter stream. RG_ERR_DELAY_FULL: a server before 0.3.0 has reached the group's
- * max_delayed. rg_nack_with reports only the first error, and the messages come again. */
+ * of rg_ack_sync, and RG_ERR_BAD_CONFIG for `reject` in a group without a dead-letter stream; you
+ * then keep the messages. rg_nack_with also reports that error, but the messages come again. */
 int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
                  const struct rg_nack *nack);
 int rg_nack_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last,

@@ -142,7 +142,7 @@ int rg_group_ensure_jobs(struct rg_client *client, const char *stream, const cha
 {
     int result = admin_check(client, "rg_group_ensure", stream != NULL && group != NULL);
     if (result == 0 && keys != NULL && keys->filter != NULL) {
-        result = filter_check(client, span_of(keys->filter));
+        result = filter_check(span_of(keys->filter));
     }
     if (result < 0) {
         return result;
@@ -391,7 +391,7 @@ int rg_raw_request(struct rg_client *client, uint32_t field, const void *body, s
     }
     if (field == RAILGUN__FRAME__BODY_ENSURE) {
         struct span spec = ensure_view(span_make(body, size)).group_spec;
-        result = filter_check(client, group_spec_view(spec).filter);
+        result = filter_check(group_spec_view(spec).filter);
     }
     if (result < 0) {
         return result;

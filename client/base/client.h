@@ -154,9 +154,6 @@ struct server_limits {
     uint64_t batch_bytes_max;
     uint32_t batch_records_max;
     uint32_t frame_bytes_max;
-    bool takes_filters; /* it knows the filters of groups */
-    bool takes_tables;  /* it knows the fields and settings for tables */
-    bool takes_jobs;    /* it knows timers, priorities and rates */
     bool takes_numbers; /* the server stores a numbered publish once, so it may be sent again */
 };
 

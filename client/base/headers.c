@@ -133,8 +133,7 @@ int headers_encode_message(struct buf *out, const struct rg_es_message *message)
     return 0;
 }
 
-int headers_encode_record(struct buf *out, const struct rg_message *message,
-                          const struct server_limits *limits, struct span *key,
+int headers_encode_record(struct buf *out, const struct rg_message *message, struct span *key,
                           struct span *ret_fields)
 {
     const struct rg_when *when = NULL;
@@ -169,12 +168,6 @@ int headers_encode_record(struct buf *out, const struct rg_message *message,
     }
     if (extras.is_null && message->payload.size != 0) {
         return error_note(ERR_BAD_REQUEST, "a null record has no payload");
-    }
-    if ((when != NULL || extras.priority != 0) && !limits->takes_jobs) {
-        return jobs_refuse();
-    }
-    if ((extras.has_ttl_ms || extras.replaces) && !limits->takes_tables) {
-        return tables_refuse();
     }
     int result = headers_encode(out, plain, count);
     if (result == 0 && when != NULL) {

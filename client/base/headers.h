@@ -20,8 +20,7 @@ bool headers_have_null(const struct rg_header *headers, size_t count);
 int headers_encode_message(struct buf *out, const struct rg_es_message *message);
 /* The same for a record, which may have the other rg_with_... among them. *ret_fields points
  * into `out`. So does *key if the record is a timer: it is replaced by the timer's name. */
-int headers_encode_record(struct buf *out, const struct rg_message *message,
-                          const struct server_limits *limits, struct span *key,
+int headers_encode_record(struct buf *out, const struct rg_message *message, struct span *key,
                           struct span *ret_fields);
 
 #endif

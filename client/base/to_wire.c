@@ -34,27 +34,8 @@ void mode_fill(Railgun__GroupSpec *out, enum rg_group_mode mode)
                                                    : RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
 }
 
-int filter_check(struct rg_client *client, struct span filter)
+int filter_check(struct span filter)
 {
     const char *problem = pb_is_text(filter) ? key_filter_check(filter) : "not UTF-8";
-    if (problem != NULL) {
-        return error_note(ERR_BAD_CONFIG, "filter: %s", problem);
-    }
-    client_lock(client);
-    bool is_ignored = filter.size != 0 && !client->limits.takes_filters;
-    client_unlock(client);
-    return is_ignored ? error_note(ERR_UNSUPPORTED, "filter: the server's version is too old") : 0;
-}
-
-int tables_refuse(void)
-{
-    return error_note(ERR_UNSUPPORTED, "the server's version is too old for tables, conditions "
-                                       "on keys, push headers and removing records: upgrade it");
-}
-
-int jobs_refuse(void)
-{
-    return error_note(
-        ERR_UNSUPPORTED,
-        "the server's version is too old for timers, priorities and rates: upgrade it");
+    return problem != NULL ? error_note(ERR_BAD_CONFIG, "filter: %s", problem) : 0;
 }

@@ -19,11 +19,7 @@ static inline struct span span_of_text(const char *text)
 Railgun__Start start_of(struct rg_start start);
 /* Set `mode` and `order`, unless the mode is RG_MODE_DEFAULT. */
 void mode_fill(Railgun__GroupSpec *out, enum rg_group_mode mode);
-/* Check the filter of a group (may be empty), and that the server would not ignore it. */
-int filter_check(struct rg_client *client, struct span filter);
-/* Note that the server would ignore what tables need. Returns ERR_UNSUPPORTED. */
-int tables_refuse(void);
-/* The same for timers, priorities and rates. */
-int jobs_refuse(void);
+/* Check the key filter of a group, which may be empty. Returns 0 or ERR_BAD_CONFIG. */
+int filter_check(struct span filter);
 
 #endif

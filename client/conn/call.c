@@ -7,7 +7,6 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/scan.h"
 
 #include "client/base/to_wire.h"
@@ -174,37 +173,6 @@ int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_fie
     return call_ask_until(client, call, ok_field, client_request_deadline(client, client_now_us()));
 }
 
-static bool call_needs_tables(const struct call *call)
-{
-    if (call->field != RAILGUN__FRAME__BODY_ENSURE) {
-        return call->field == RAILGUN__FRAME__BODY_REMOVE;
-    }
-    struct ensure_view ensure = ensure_view(buf_span(&call->body));
-    struct stream_spec_view spec = stream_spec_view(ensure.stream);
-    return spec.table || spec.refuse_when_full || spec.remove_acked || spec.per_key != 0 ||
-           spec.tombstone_ms != 0 || spec.compact_after_ms != 0 ||
-           push_spec_view(group_spec_view(ensure.group_spec).push).headers.size != 0;
-}
-
-static bool call_needs_jobs(const struct call *call)
-{
-    if (call->field != RAILGUN__FRAME__BODY_ENSURE) {
-        return call->field == RAILGUN__FRAME__BODY_TIMERS;
-    }
-    struct ensure_view ensure = ensure_view(buf_span(&call->body));
-    struct stream_spec_view stream = stream_spec_view(ensure.stream);
-    struct group_spec_view group = group_spec_view(ensure.group_spec);
-    return stream.timers || stream.timers_of.size != 0 || group.priorities || group.rate != 0;
-}
-
-/* Refuse a request or a setting that the server of the present connection would ignore. */
-static int call_check_server(const struct rg_client *client, const struct call *call)
-{
-    return !client->limits.takes_jobs && call_needs_jobs(call)       ? jobs_refuse()
-           : !client->limits.takes_tables && call_needs_tables(call) ? tables_refuse()
-                                                                     : 0;
-}
-
 /* Refuse text that is not UTF-8. Otherwise the server would close the connection, and all open
  * requests on it would fail. */
 static int call_check_texts(const struct call *call)
@@ -219,11 +187,11 @@ static int call_check_texts(const struct call *call)
 int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
 {
     int result = call_check_texts(call);
+    if (result != 0) {
+        return result;
+    }
     client_lock(client);
-    result = result == 0 ? call_check_server(client, call) : result;
-    result = result == 0 ? call_ask_locked(client, call, ok_field) : result;
-    /* The client may have moved to an older node meanwhile. */
-    result = result == 0 ? call_check_server(client, call) : result;
+    result = call_ask_locked(client, call, ok_field);
     client_unlock(client);
     return result;
 }
@@ -248,8 +216,7 @@ int call_ask_with_id(struct rg_client *client, struct call *call, uint32_t ok_fi
     uint64_t deadline_us = client_request_deadline(client, client_now_us());
     do {
         uint64_t began_us = client_now_us();
-        result = call_check_server(client, call);
-        result = result == 0 ? call_ask_until(client, call, ok_field, deadline_us) : result;
+        result = call_ask_until(client, call, ok_field, deadline_us);
         if (is_unsure(result)) {
             may_be_done = true;
             deadline_us = min_u64(deadline_us, began_us + ID_KNOWN_US);

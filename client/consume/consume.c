@@ -229,11 +229,6 @@ static void consumer_attached(struct channel *channel, struct span answer)
     bool is_unnoticed = consumer_is_away(self) && ok.kept;
     away_end(self, ok.kept);
     consumer_note_ok(self, &ok);
-    if ((self->flags & RG_CONSUME_TRANSACTIONAL) != 0 && !ok.transactional) {
-        channel_cancel(channel);
-        channel_close(channel, ERR_UNSUPPORTED, "the server is too old for transactions");
-        return;
-    }
     window_attached(self);
     if (self->leaves_by_us != 0) {
         consumer_drain_rest(self);
@@ -414,7 +409,7 @@ int rg_consume_with(struct rg_client *client, const char *stream, const char *gr
     }
     result = error_check_names(stream, group != NULL && group[0] != '\0' ? group : NULL);
     if (result == 0 && filter != NULL) {
-        result = filter_check(client, span_of(filter));
+        result = filter_check(span_of(filter));
     }
     if (result < 0) {
         return result;

@@ -142,9 +142,7 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
         window_renew(self);
     }
     result = consumer_pass_skipped(self, result, ret_record);
-    /* Older servers do not ask for announcements, but expect one for what comes again alone. */
-    bool is_alone = self->walk_first == self->walk_last && list_is_empty(&self->deliveries);
-    if (result == 1 && (self->busy.current.announce || (ret_record->attempt > 1 && is_alone))) {
+    if (result == 1 && self->busy.current.announce) {
         busy_announce(self, ret_record->offset);
     }
     if (result == 1) {

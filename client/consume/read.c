@@ -229,7 +229,6 @@ static int reader_place_page(struct rg_reader *self, struct span body, struct ho
         buf_set(&self->cursor, page.cursor);
         head->next_offset = page.at_end ? PLACE_END : max_u64(head->next_offset, 1);
         head->end_offset = PLACE_END;
-        head->is_filtered |= head->count == 0;
     }
     if (page.has_cursor && self->is_watcher) {
         reader_check_partition(self, &page);
@@ -237,8 +236,7 @@ static int reader_place_page(struct rg_reader *self, struct span body, struct ho
     return 0;
 }
 
-/* Store the page that answers the first Read, which ends that Read. Returns 0, ERR_PROTOCOL, or
- * ERR_UNSUPPORTED if the server has ignored the selection. */
+/* Store the page that answers the first Read, which ends that Read. Returns 0 or ERR_PROTOCOL. */
 static int reader_put_page(struct rg_reader *self, struct call *call)
 {
     struct hot_delivery head;
@@ -247,9 +245,6 @@ static int reader_put_page(struct rg_reader *self, struct call *call)
         reader_place_page(self, call->ret_body.bytes, &head) < 0 || head.next_offset == 0 ||
         (head.count != 0 && head.next_offset <= head.base_offset)) {
         return ERR_PROTOCOL;
-    }
-    if (self->selection.size != 0 && !head.is_filtered) {
-        return ERR_UNSUPPORTED;
     }
     stream_pin_set(&self->pin, head.stream_id);
     uint64_t asked = self->from.at == RG_START_OFFSET ? self->from.value : head.base_offset;
@@ -369,9 +364,6 @@ static int reader_refused(struct rg_reader *self, const struct call *call)
     struct error_view answer;
     struct span body = call->ret_body.bytes;
     int code = call->result;
-    if (code == ERR_UNSUPPORTED && call->ret_field == RAILGUN__FRAME__BODY_READ_OK) {
-        return error_note(code, "this server cannot read by key: upgrade it");
-    }
     if (call->ret_field != RAILGUN__FRAME__BODY_ERROR || error_read(body, &answer) == 0) {
         return error_note(code, "%s", rg_error_text(code));
     }

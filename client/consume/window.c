@@ -136,7 +136,7 @@ uint64_t consumer_expects_us(struct rg_consumer *consumer)
     return until_us - min_u64(until_us, client_now_us());
 }
 
-/* A server that knows no Pull keeps the credit. */
+/* The server keeps the credit if the Pull has failed. */
 static void revoke_done(struct call *call)
 {
     struct rg_consumer *self = call->ud;

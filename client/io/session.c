@@ -55,9 +55,6 @@ static void session_take_limits(struct rg_client *client, const Railgun__HelloOk
     limits->publish_window = ok->has_publish_window ? ok->publish_window : frame_max;
     limits->publish_window_first = limits->publish_window;
     limits->publish_rate = value_or(ok->publish_rate, UINT64_MAX);
-    limits->takes_filters = ok->takes_filters;
-    limits->takes_tables = ok->takes_tables;
-    limits->takes_jobs = ok->takes_jobs;
     limits->takes_numbers = ok->takes_numbers;
     uint64_t heartbeat_ms = value_or(ok->heartbeat_ms, client->options.heartbeat_ms);
     client->heartbeat_us = max_u64(heartbeat_ms, HEARTBEAT_MS_MIN) * 1000;
@@ -82,6 +79,11 @@ static int session_hello_ok(struct rg_client *client, const Railgun__HelloOk *ok
     (void) uuid_from_bytes(span_make(ok->cluster.data, ok->cluster.len), &reach.cluster);
     bool is_learned = client->address_index >= client->login.hosts.count && client->was_up;
     if (ok->has_version && ok->version != PROTOCOL_VERSION) {
+        return ERR_VERSION;
+    }
+    if (!ok->takes_jobs) { /* such a server would silently ignore fields that it does not know */
+        (void) snprintf(client->last_detail, sizeof(client->last_detail),
+                        "the server is older than version 0.5.0: upgrade the server first");
         return ERR_VERSION;
     }
     if (is_learned && reach_is_foreign(&client->scout.reach, &reach, client->login.token)) {

@@ -104,16 +104,11 @@ static bool error_follows_ids(int code)
            code == ERR_DUPLICATE_MISMATCH;
 }
 
-static struct expect_view condition_of(const struct pack *pack)
-{
-    return expect_view(publish_view(buf_span(&pack->fields)).expect);
-}
-
 /* A key can become absent again. So an earlier copy of the pack that is still on its way may be
  * stored although this copy was refused. */
 static bool pack_may_win_later(const struct pack *pack)
 {
-    struct expect_view expect = condition_of(pack);
+    struct expect_view expect = expect_view(publish_view(buf_span(&pack->fields)).expect);
     return expect.has_key_offset && expect.key_offset == 0;
 }
 
@@ -163,17 +158,6 @@ int publish_check(struct rg_client *client, uint64_t now_us)
     return 0;
 }
 
-static bool pack_needs_tables(const struct pack *pack)
-{
-    struct span rest = buf_span(&pack->records);
-    struct batch_record record;
-    bool needs = condition_of(pack).has_key_offset;
-    while (!needs && batch_next(&rest, &record) == 1) {
-        needs = record.has_ttl_ms || record.replaces;
-    }
-    return needs;
-}
-
 void publish_up(struct rg_client *client)
 {
     uint64_t newest_us = client_request_deadline(client, client_now_us());
@@ -181,8 +165,6 @@ void publish_up(struct rg_client *client)
         bool is_known = client->limits.takes_numbers && pack->deadline_us + NUMBERS_US > newest_us;
         if (pack->is_unsure && !pack->stream.is_set && !is_known) {
             pack_finish(client, pack, ERR_TIMEOUT);
-        } else if (!client->limits.takes_tables && pack_needs_tables(pack)) {
-            pack_finish(client, pack, pack->is_unsure ? ERR_TIMEOUT : ERR_UNSUPPORTED);
         }
     }
 }

@@ -70,8 +70,8 @@ static int record_prepare(struct rg_client *client, const struct rg_message *mes
         return error_note(ERR_TOO_LARGE, "the message id is longer than 128 bytes");
     }
     if (message->header_count != 0) {
-        int result = headers_encode_record(&client->pub.scratch, message, &client->limits,
-                                           &parts.key, &parts.headers);
+        int result =
+            headers_encode_record(&client->pub.scratch, message, &parts.key, &parts.headers);
         if (result < 0) {
             return result;
         }

@@ -253,16 +253,10 @@ static int pack_fill_encoded(const struct rg_client *client, struct pack *pack, 
     if (result != 0) {
         return error_note(ERR_BAD_REQUEST, "a header's name is not UTF-8 text");
     }
-    struct batch_record record;
-    for (struct span rest = batch; !client->limits.takes_jobs && batch_next(&rest, &record) == 1;) {
-        if (record.priority != 0 || record.has_timer) {
-            return jobs_refuse();
-        }
-    }
     buf_append(&pack->records, batch);
     pack->count = summary.records;
     pack->with_id = summary.with_id;
-    return summary.needs_table && !client->limits.takes_tables ? tables_refuse() : 0;
+    return 0;
 }
 
 int publish_encoded(struct rg_client *client, const char *stream, struct span batch, bool is_large,
@@ -300,10 +294,8 @@ static int put_send(struct rg_client *client, const char *stream, const struct r
     }
     do {
         client_lock(client);
-        result = if_offset != 0 && !client->limits.takes_tables
-                     ? tables_refuse()
-                     : publish_and_wait(client, span_of(stream), message, 1, buf_span(&extra), NULL,
-                                        &published);
+        result = publish_and_wait(client, span_of(stream), message, 1, buf_span(&extra), NULL,
+                                  &published);
         client_unlock(client);
     } while (call_outwaits_scan(client, result, began_us));
     if (ret_offset != NULL && result == 0) {

@@ -32,9 +32,8 @@ export class Busy {
     return this.turn.allows(message, this.#watched?.get(message) ?? 0);
   }
 
-  /** Older servers do not ask for announcements, but expect one for what comes again alone. */
-  mustAnnounce(message: Message, isAlone: boolean): boolean {
-    return this.#watched?.has(message) || (message.attempt > 1 && isAlone);
+  mustAnnounce(message: Message): boolean {
+    return this.#watched?.has(message) ?? false;
   }
 
   /** Nothing is delivered while it is busy. If nothing is at work then, a standby takes over. */

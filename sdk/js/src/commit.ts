@@ -1,13 +1,11 @@
 // Sends the transactions of one consumer in order. Must never send one twice. After a failure it
 // nacks the messages, because the server lets the consumer keep them.
 import { Writer } from "./codec.js";
-import { Code, RailgunError, checkName, checkOptions, usage, withoutJobs } from "./errors.js";
+import { Code, RailgunError, checkName, checkOptions, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { type Message, rangesOf } from "./message.js";
-import {
-  type NewRecord, RECORD_FIELDS, checkPriority, encodeRecord, hasPriority,
-} from "./records.js";
+import { type NewRecord, RECORD_FIELDS, checkPriority, encodeRecord } from "./records.js";
 import type { Session } from "./session.js";
 import { type When, encodeCancel, encodeTimer, tableOf } from "./timers.js";
 
@@ -39,7 +37,6 @@ interface Commit {
   messages: Message[];
   outputs: wire.Output[];
   size: number;
-  needsJobs: boolean;
   deadline: number;
   settle(error?: RailgunError): void;
 }
@@ -95,7 +92,6 @@ export class Committer {
   commit(messages: Message[], records: Iterable<Output | CancelTimer>): Promise<void> {
     if (!records?.[Symbol.iterator]) throw usage("the outputs must be [{ stream, payload }, ...]");
     const batches = new Map<string, Writer>();
-    let needsJobs = false;
     for (const record of records as Iterable<Output & CancelTimer>) {
       const isTimer = record.timer != null || record.cancel != null;
       if (record.cancel == null) checkOptions<Output>(record, OUTPUT_FIELDS, "output's field");
@@ -107,7 +103,6 @@ export class Committer {
       if (!isTimer) encodeRecord(out, record.payload, record);
       else if (record.timer) encodeTimer(this.session, out, record.payload, record, record.timer);
       else encodeCancel(out, record.cancel);
-      needsJobs ||= isTimer || hasPriority(record);
     }
     const outputs = [...batches].map(([stream, batch]) => ({ stream, batch: batch.view() }));
     const size = outputs.reduce((sum, { stream, batch }) => sum + stream.length + batch.length + 16,
@@ -130,7 +125,7 @@ export class Committer {
     this.#open.add(result);
     this.#bytes += size;
     if (held.length < messages.length) settle(stale());
-    else this.#queue.add({ messages, outputs, size, needsJobs, deadline, settle });
+    else this.#queue.add({ messages, outputs, size, deadline, settle });
     this.session.clock.later(this.pump);
     return result;
   }
@@ -143,7 +138,6 @@ export class Committer {
       let error: RailgunError | undefined;
       if (!route || commit.messages.some(({ state }) => state !== "committing")) error = stale();
       else if (this.session.clock.now >= commit.deadline) error = this.session.notSent();
-      else if (commit.needsJobs && !hello.takesJobs) error = withoutJobs();
       else if (commit.size > Math.min(frameMax, hello.publishWindow || Infinity)) {
         error = new RailgunError(Code.TOO_LARGE, "the outputs are larger than the server's frames");
       } else if (this.#sent >= SENT_MAX || !route.link.fitsWindow(commit.size)) break;

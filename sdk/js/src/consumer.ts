@@ -246,7 +246,7 @@ export class Consumer extends Channel<Message> {
     this.hand.held.add(message, this.#takenAt = this.session.clock.now);
     this.#window.taken(message.size);
     if (this.#runs.length === 0) this.#activity.current = message;
-    const mustAnnounce = this.#busy.mustAnnounce(message, this.queued === 0);
+    const mustAnnounce = this.#busy.mustAnnounce(message);
     if (mustAnnounce) this.#busy.tell(true, message); // it may end the process
     const mustWrite = this.#prepareForBlocking() || mustAnnounce;
     return mustWrite && this.link ? this.link.written().then(() => message) : message;
@@ -476,11 +476,7 @@ export class Consumer extends Channel<Message> {
   }
 
   /** @internal */
-  protected attached({ consumeOk: ok = {} }: wire.Frame, link: Link): void {
-    if ((this.#options.transactional && !ok.transactional)
-      || (this.#options.filter && !link.hello.takesFilters)) {
-      throw new RailgunError(Code.UNSUPPORTED, "filters and transactions need a newer server");
-    }
+  protected attached({ consumeOk: ok = {} }: wire.Frame): void {
     const { priorities, rate = 0, ratePerMs = 0 } = this.#spec = ok.spec ?? {};
     const perMs = priorities ? 0 : rate / (ratePerMs || 1000);
     // In strict order, the credit also limits what the program may hold.

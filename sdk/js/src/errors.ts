@@ -60,10 +60,6 @@ export function errorOf(error: wire.Error): RailgunError {
 }
 
 export const usage = (cause: string) => new RailgunError(Code.USAGE, cause);
-export const withoutTables = () => new RailgunError(Code.UNSUPPORTED,
-  "the server is too old for tables, conditions on keys and removing records");
-export const withoutJobs = () => new RailgunError(Code.UNSUPPORTED,
-  "the server is too old for timers, priorities and rates");
 export const malformed = (cause: string) => new RailgunError(Code.PROTOCOL, cause);
 
 export function checkName(what: string, name: string): string {

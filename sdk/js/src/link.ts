@@ -187,6 +187,10 @@ export class Link {
   #takeGreeting({ helloOk, error }: Frame): void {
     if (!helloOk) throw error ? errorOf(error) : malformed("the server has not answered Hello");
     if ((helloOk.version ?? 1) !== 1) throw new RailgunError(Code.VERSION);
+    if (!helloOk.takesJobs) { // such a server would silently ignore fields that it does not know
+      throw new RailgunError(Code.VERSION,
+        "the server is older than version 0.5.0: upgrade the server first");
+    }
     this.#isGreeted = true;
     this.hello = helloOk;
     this.frameMax = this.#in.frameMax = Math.min(helloOk.frameMax || 8 << 20, 64 << 20);

@@ -77,7 +77,7 @@ export class Message extends StoredRecord {
     return options?.sync ? this.#consumer.confirm(this) : this.#consumer.hand.ack(this);
   }
 
-  /** Resolves when the nack is durable. After DELAY_FULL or BAD_CONFIG you keep the message. */
+  /** Resolves when the nack is durable. After BAD_CONFIG you keep the message. */
   nack(options: NackOptions & { sync: true }): Promise<void>;
   /** Gives it back. Only the first `ack` or `nack` of a message counts. */
   nack(options?: NackOptions): void;

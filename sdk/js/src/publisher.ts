@@ -1,14 +1,10 @@
 // Collects records into batches and sends them, for each stream in order, as far as the server's
 // window allows. Repeats a batch only if the stream stores it once. Gives each record one result.
 import { type Data, Writer, encodeFrame } from "./codec.js";
-import {
-  Code, RailgunError, errorOf, positive, usage, withoutJobs, withoutTables,
-} from "./errors.js";
+import { Code, RailgunError, errorOf, positive, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
-import {
-  type NewRecord, type RecordOptions, encodeRecord, hasPriority, idOf, tableFieldsOf,
-} from "./records.js";
+import { type NewRecord, type RecordOptions, encodeRecord, idOf } from "./records.js";
 import type { Part, Session } from "./session.js";
 
 /** Conditions of a publish. If one does not hold, nothing is stored. */
@@ -59,8 +55,6 @@ class Batch {
   readonly records = new Writer();
   count = 0;
   withId = 0;
-  needsTables = false;
-  needsJobs = false;
   isFull = false;
   /** For each record, its promise's `resolve` and `reject`; or one pair if the batch is atomic. */
   readonly settlers: ((value: never) => void)[] = [];
@@ -152,8 +146,6 @@ export class Publisher implements Part {
       throw new RailgunError(Code.TOO_LARGE, `a record may have at most ${limit} bytes`);
     }
     batch.count++;
-    if (hasPriority(options)) batch.needsJobs = true;
-    if (tableFieldsOf(options)) batch.needsTables = true;
     if (options && idOf(options) != null) batch.withId++;
   }
 
@@ -202,7 +194,6 @@ export class Publisher implements Part {
       batch.head = {
         expect: wireExpect(expect), fence: fence as Uint8Array, streamId: conditions.streamId,
       };
-      if (batch.head.expect?.keyOffset != null) batch.needsTables = true;
       batch.headBytes += encodeFrame(new Writer(), { publish: batch.head }); // also checks them
       batch.head = structuredClone(batch.head); // the program may change its objects
       batch.isFull = true;
@@ -235,10 +226,6 @@ export class Publisher implements Part {
         return;
       } else if (size > Math.min(link.frameMax, link.hello.publishWindow || Infinity)) {
         error = new RailgunError(Code.TOO_LARGE, "the batch is larger than the server's frames");
-      } else if (batch.needsTables && !link.hello.takesTables) {
-        error = withoutTables();
-      } else if (batch.needsJobs && !link.hello.takesJobs) {
-        error = withoutJobs();
       } else if (batch.isUnsure && !this.#mayRepeat(batch, link)) {
         error = new RailgunError(Code.TIMEOUT, "this node could store it a second time");
       } else if (!link.fitsWindow(size) || (!batch.isFull && lane.sent.size >= SENT_FREELY)

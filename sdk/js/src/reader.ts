@@ -35,10 +35,6 @@ export async function readPage(session: Session, read: wire.Read, signal?: Abort
   if (read.key !== undefined && isEmpty(read.key)) throw usage("the key is empty");
   const page = await session.call({ read: { ...read, wholeTopic: true } }, "readOk",
     { signal, waitMs: read.waitMs });
-  const selects = read.filter || read.key !== undefined || read.lastPerKey;
-  if (selects && !page.filtered && !page.cursor) {
-    throw new RailgunError(Code.UNSUPPORTED, "the server is too old to read by key");
-  }
   return { ...page, records: decodeBatch(page, () => new StoredRecord()) };
 }
 

@@ -95,7 +95,7 @@ export function newRecord(item: Data | NewRecord, fields: Record<keyof NewRecord
   return item;
 }
 
-export function hasPriority(options: RecordOptions | undefined): boolean {
+function hasPriority(options: RecordOptions | undefined): boolean {
   const priority = options?.priority ?? 0;
   return Number.isInteger(priority) && priority > 0 && priority <= 255;
 }

@@ -3,7 +3,6 @@
 import { Clock } from "./clock.js";
 import {
   Code, RailgunError, abortable, errorOf, ignore, malformed, notify, onAbort, positive,
-  withoutJobs, withoutTables,
 } from "./errors.js";
 import type { Frame, Hello } from "./generated/wire.js";
 import { Link, type Platform } from "./link.js";
@@ -423,8 +422,6 @@ export class Session {
       stopListening = onAbort(signal, () => reject(signal?.reason));
       let forget = ignore;
       const withdraw = this.whenReady(deadline, (link) => {
-        if (!link.hello.takesTables && needsTables(frame)) return reject(withoutTables());
-        if (!link.hello.takesJobs && needsJobs(frame)) return reject(withoutJobs());
         const corr = link.ask(frame, deadline,
           (answer) => answer instanceof RailgunError ? reject(answer) : resolve(answer));
         forget = () => link.forget(corr);
@@ -509,18 +506,6 @@ export class Session {
     for (const waiter of this.#waiters) waiter.fail(closed());
     this.#waiters.clear();
   }
-}
-
-/** An older server would ignore these settings. */
-function needsTables({ remove, ensure }: Frame): boolean {
-  const spec = ensure?.stream ?? {};
-  return [remove, spec.table, spec.perKey, spec.tombstoneMs, spec.compactAfterMs,
-    spec.refuseWhenFull, spec.removeAcked].some(Boolean);
-}
-
-function needsJobs({ timers, ensure }: Frame): boolean {
-  const { priorities, rate } = ensure?.groupSpec ?? {};
-  return [timers, ensure?.stream?.timers, priorities, rate].some(Boolean);
 }
 
 /** Unlike with `ignore`, the link waits for the answer. */

@@ -101,7 +101,7 @@ export function scriptedServer(t, hello, script) {
     socket.on("data", (bytes) => {
       for (const [frame] of reader.read(bytes)) {
         const { corr, channel } = frame;
-        if (frame.hello) send({ corr, helloOk: hello() });
+        if (frame.hello) send({ corr, helloOk: { takesJobs: true, ...hello() } });
         else if (frame.ping) send({ corr, pong: {} });
         else if (frame.cancel) send({ corr, channel, cancelOk: {} });
         else script(frame, send, socket);

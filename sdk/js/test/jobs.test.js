@@ -55,15 +55,14 @@ function oneJob() {
 /**
  * A consumer of a scripted server, with the frames that it has sent.
  * @param {Test} t
- * @param {string} server
  * @param {import("../dist/generated/wire.js").GroupSpec} [spec]
  */
-async function scripted(t, server, spec) {
+async function scripted(t, spec) {
   /** @type {Frame[]} */
   const frames = [];
   /** @type {(frame: Frame) => void} */
   let send = () => {};
-  const { address } = await scriptedServer(t, () => ({ server }), (frame, answer) => {
+  const { address } = await scriptedServer(t, () => ({}), (frame, answer) => {
     const { corr, channel } = frame;
     send = (body) => answer({ channel, ...body });
     if (frame.consume) send({ corr, consumeOk: { spec } });
@@ -346,7 +345,7 @@ test("a handler that blocks the event loop too long condemns no other job", asyn
 });
 
 test("an old message never settles a newer delivery", async (t) => {
-  const { consumer, deliver, settled } = await scripted(t, "railgun 0.3.0");
+  const { consumer, deliver, settled } = await scripted(t);
   deliver(1, 3);
   const [nacked, acked, confirmed] = [await take(consumer), await take(consumer),
     await take(consumer)];
@@ -361,7 +360,7 @@ test("an old message never settles a newer delivery", async (t) => {
 });
 
 test("no frame has more ranges than the server takes", async (t) => {
-  const { consumer, frames, deliver } = await scripted(t, "railgun 0.3.0",
+  const { consumer, frames, deliver } = await scripted(t,
     { mode: "exclusive", ackWaitMs: 2000 });
   deliver(1, 5000, 1n);
   const first = await take(consumer);
@@ -371,13 +370,6 @@ test("no frame has more ranges than the server takes", async (t) => {
   await consumer.close();
   const counts = frames.map(({ ack, extend }) => (ack?.nacks ?? extend?.ranges ?? []).length);
   assert.ok(frames.some(({ ack }) => ack) && Math.max(...counts) <= 4096);
-});
-
-test("release 0.2.0 is not told of a loss, because it would blame all messages", async (t) => {
-  const { consumer, deliver, settled } = await scripted(t, "railgun 0.2.0");
-  deliver(1, 3);
-  for await (const message of consumer) if (message.text) break;
-  assert.deepEqual(settled(), []);
 });
 
 for (const how of ["drain, loss", "loss, drain", "loss, abort"]) {
@@ -451,7 +443,7 @@ for (const options of [{}, { onDemand: true }, { transactional: true }]) {
 }
 
 test("whatever a handler throws keeps its text", async (t) => {
-  const { consumer, frames, deliver, settled } = await scripted(t, "");
+  const { consumer, frames, deliver, settled } = await scripted(t);
   t.mock.method(console, "error", () => {});
   const thrown = ["text", 7, { message: "inner" }, { code: 1 }, new RangeError(), null];
   deliver(1, thrown.length);
@@ -542,7 +534,7 @@ for (const groupEvent of /** @type {const} */ ([
   { type: "paused" }, { type: "breaker" }, { type: "gap", isWithdrawn: true },
 ])) {
   test(`what is not begun goes back: ${groupEvent.type}`, async (t) => {
-    const { consumer, deliver, settled, send } = await scripted(t, "");
+    const { consumer, deliver, settled, send } = await scripted(t);
     deliver(1, 3);
     await take(consumer);
     send({ groupEvent });

@@ -39,14 +39,9 @@ test("a timer is not called refused while an earlier copy may be stored", async 
   await assert.rejects(jobs.schedule("x", { afterMs: 1 }), { outcomeUnknown: true });
 });
 
-test("an older server gets no timers, priorities and rates", async (t) => {
-  const { client, jobs, requests } = await scripted(t, [], false);
-  await Promise.all([
-    client.ensureStream("jobs", { timers: true }), jobs.ensureGroup("g", { rate: 1 }),
-    jobs.ensureGroup("g", { priorities: "strict" }), jobs.publish("x", { priority: 1 }),
-    jobs.schedule("x", { afterMs: 1 }), jobs.timers(),
-  ].map((call) => assert.rejects(call, /too old for timers/)));
-  assert.deepEqual(requests, []);
+test("a server before 0.5.0 is refused at the handshake", async (t) => {
+  await assert.rejects(scripted(t, [], false),
+    { code: Code.VERSION, message: /older than version 0\.5\.0/ });
 });
 
 test("a negative delay is due at once", async (t) => {

@@ -177,6 +177,7 @@ static void handle_hello(struct fake *fake, const struct frame_view *view)
     Railgun__HelloOk ok = RAILGUN__HELLO_OK__INIT;
     ok.has_version = true;
     ok.version = 1;
+    ok.has_takes_jobs = ok.takes_jobs = true;
     ok.has_publish_window = true;
     ok.publish_window = fake->publish_window;
     ok.has_publish_rate = fake->publish_rate != 0;

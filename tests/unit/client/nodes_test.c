@@ -38,6 +38,7 @@ static void hello_ok_pack(struct role *role, uint64_t corr, struct buf *out)
     ok.node = role->node;
     ok.cluster = (ProtobufCBinaryData){sizeof(role->cluster), role->cluster};
     ok.takes_numbers = true;
+    ok.has_takes_jobs = ok.takes_jobs = true;
     ok.heartbeat_ms = 600000; /* heartbeats do not help */
     ok.n_peers = NODES - 1;
     ok.peers = role->peers;

@@ -25,7 +25,7 @@ static bool greet(struct fake *fake, const struct frame_view *view)
 {
     struct seen *seen = fake->ud;
     Railgun__HelloOk ok = RAILGUN__HELLO_OK__INIT;
-    ok.has_takes_numbers = true;
+    ok.has_takes_numbers = ok.has_takes_jobs = ok.takes_jobs = true;
     ok.takes_numbers = !seen->is_old || fake->connections == 1;
     seen->last[0] = seen->last[1] = 0;
     fake_send_message(fake, 0, view->corr, BODY(HELLO_OK), &ok.base);

@@ -366,15 +366,3 @@ TEST(a_reader_outlives_its_client)
     rg_reader_close(&reader);
     fake_destroy(&fake);
 }
-
-CLIENT_TEST(a_server_that_ignores_a_filter_is_noticed)
-{
-    const struct rg_read_options options = {.filter = "a.#"};
-    struct rg_reader *reader = NULL;
-    struct rg_record *record = NULL;
-    FAKE_SET(fake, next_offset, 5);
-    ck_assert_int_eq(rg_reader_open_with(client, "s", from_first, &options, &reader),
-                     ERR_UNSUPPORTED);
-    ck_assert_int_eq(rg_get(client, "s", (struct rg_bytes){"a", 1}, &record), ERR_UNSUPPORTED);
-    ck_assert(reader == NULL && record == NULL);
-}

@@ -13,7 +13,7 @@ static const struct rg_put_options if_absent = {.if_offset = RG_ABSENT};
 /* The fake server's `ud`. */
 struct script {
     int answers[4];    /* to the publishes: 0, an error, or HANG_UP */
-    unsigned old_from; /* from this connection on, the server knows no tables; 0: never */
+    unsigned old_from; /* from this connection on, the server is older than 0.5.0; 0: never */
     unsigned publishes;
 };
 
@@ -22,7 +22,7 @@ static bool greet(struct fake *fake, const struct frame_view *view)
     const struct script *script = fake->ud;
     LOCAL_BUF(ok);
     VIEW_WRITE(&ok, hello_ok, .takes_numbers = true,
-               .takes_tables = script->old_from == 0 || fake->connections < script->old_from);
+               .takes_jobs = script->old_from == 0 || fake->connections < script->old_from);
     fake_send(fake, 0, view->corr, BODY(HELLO_OK), buf_span(&ok));
     return true;
 }
@@ -69,22 +69,18 @@ TEST(a_put_is_not_called_refused_while_an_earlier_copy_may_win)
     ck_assert_int_eq(put_with((struct script){.answers = {HANG_UP, ERR_OVERLOADED}}), ERR_TIMEOUT);
 }
 
-TEST(a_put_is_not_repeated_to_a_server_that_would_ignore_its_condition)
+TEST(a_server_before_0_5_0_is_refused_at_the_handshake)
 {
-    ck_assert_int_eq(put_with((struct script){.answers = {HANG_UP}, .old_from = 2}), ERR_TIMEOUT);
-}
-
-CLIENT_TEST(a_put_and_a_setting_that_an_older_server_would_ignore_are_refused)
-{
-    const struct rg_stream_keys keys = {.refuse_when_full = RG_YES};
-    ck_assert_int_eq(rg_put(client, "t", &claim, &if_absent, NULL), ERR_UNSUPPORTED);
-    ck_assert_int_eq(rg_put(client, "t", &claim, &(struct rg_put_options){.ttl_ms = 1}, NULL),
-                     ERR_UNSUPPORTED);
-    ck_assert_int_eq(rg_stream_ensure_keys(client, "t", NULL, NULL, &keys, NULL), ERR_UNSUPPORTED);
-    ck_assert_int_eq(rg_stream_remove(client, "t", &(struct rg_remove){.first = 1}, NULL),
-                     ERR_UNSUPPORTED);
-    ck_assert_uint_eq(fake_frames(fake, BODY(PUBLISH)) + fake_frames(fake, BODY(ENSURE)), 0);
-    ck_assert_int_eq(rg_put(client, "t", &claim, NULL, NULL), 0);
+    struct script script = {.old_from = 1};
+    struct fake *fake = fake_new();
+    struct rg_client *client = NULL;
+    fake_lock(fake);
+    fake->ud = &script;
+    fake_handle(fake, BODY(HELLO), greet);
+    fake_unlock(fake);
+    ck_assert_int_eq(rg_connect(fake->address, NULL, &client), RG_ERR_VERSION);
+    ck_assert_ptr_nonnull(strstr(rg_last_error(NULL), "older than version 0.5.0"));
+    fake_destroy(&fake);
 }
 
 /* Pages span 100,000 offsets. Only the second of three has a record, which is its last offset. */

@@ -1,4 +1,4 @@
-/* Timers: lost answers, older servers, and what the library sends. */
+/* Timers: lost answers, and what the library sends. */
 /* @rooms client/publish */
 #include "common/base/err.h"
 #include "common/wire/batch.h"
@@ -81,25 +81,4 @@ TEST(a_timer_is_not_called_refused_while_an_earlier_copy_may_be_stored)
     ck_assert_int_eq(change_with((struct script){.answers = {HANG_UP, ERR_DENIED}}), ERR_TIMEOUT);
     const struct script fired = {.answers = {HANG_UP, ERR_NOT_FOUND}, .cancels = true};
     ck_assert_int_eq(change_with(fired), ERR_NOT_FOUND);
-}
-
-CLIENT_TEST(timers_priorities_and_rates_that_an_older_server_would_ignore_are_refused)
-{
-    const struct rg_header extras[] = {rg_with_priority(1), rg_with_timer(&soon)};
-    const struct rg_group_jobs jobs[] = {{.priorities = RG_YES}, {.rate = 1}};
-    for (size_t i = 0; i < 2; i++) {
-        const struct rg_message message = {.headers = &extras[i], .header_count = 1};
-        ck_assert_int_eq(rg_publish_batch(client, "s", &message, 1, NULL, NULL), ERR_UNSUPPORTED);
-        ck_assert_int_eq(rg_group_ensure_jobs(client, "s", "g", NULL, NULL, NULL, &jobs[i], NULL),
-                         ERR_UNSUPPORTED);
-    }
-    ck_assert_int_eq(rg_stream_ensure_timers(client, "s", NULL, NULL, NULL, RG_YES, NULL),
-                     ERR_UNSUPPORTED);
-    ck_assert_int_eq(rg_schedule(client, "s", &reminder, &soon, NULL), ERR_UNSUPPORTED);
-    ck_assert_int_eq(rg_timer_cancel(client, "s", "t", NULL), ERR_UNSUPPORTED);
-    ck_assert_int_eq(rg_timer_get(client, "s", "t", NULL), ERR_UNSUPPORTED);
-    ck_assert_ptr_nonnull(strstr(rg_last_error(client), "too old for timers"));
-    ck_assert_uint_eq(fake_frames(fake, BODY(PUBLISH)) + fake_frames(fake, BODY(ENSURE)) +
-                          fake_frames(fake, BODY(TIMERS)),
-                      0);
 }
