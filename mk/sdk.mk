@@ -22,7 +22,7 @@ sdk: ## build the wheel for Python and the tarball for JavaScript, in build/sdk
 	@cp build/release/sdk/wheel/*.whl build/release/sdk/*.tgz build/sdk && ls build/sdk/*
 sdk-packages: $(WHEEL) $(TARBALL)
 
-$(WHEEL): $(WHEEL_ARCHIVES) $(wildcard sdk/python/*.* $(addprefix sdk/python/,backend/*.* native/*.* railgun/*.*))
+$(WHEEL): $(WHEEL_ARCHIVES) pyproject.toml $(wildcard sdk/python/*.* $(addprefix sdk/python/,backend/*.* native/*.* railgun/*.*))
 	$(call say,pack,$@)
 	@rm -rf $@ $@.new
 	$(Q)$(PYTHON) -B sdk/python/backend/railgun_build.py --archives build/$(WHEEL_BUILD)/lib --wheel $@.new > /dev/null

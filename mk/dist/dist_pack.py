@@ -67,7 +67,7 @@ def write_client_wheel(out: Path, machine: str, build: Path, sysroot: Sysroot) -
     with tempfile.NamedTemporaryFile(suffix="_native.so", buffering=0) as extension:
         extension.write(files["railgun/_native.abi3.so"])
         check_symbols(Path(extension.name))
-    about = {"METADATA": railgun_build.metadata(Path())}
+    about = {"METADATA": railgun_build.metadata()}
     for name in "libssl3", "libprotobuf-c1", "libxxhash0":
         about[f"licenses/{name}"] = sysroot.copyright_of(name)
     tag = f"cp311-abi3-manylinux_2_34_{machine}"

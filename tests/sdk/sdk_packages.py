@@ -80,7 +80,7 @@ def pip_installs_the_wheel(packages: Path, folder: Path) -> None:
 
 
 def pip_installs_from_git(_: Path, folder: Path) -> None:
-    try_with_pip(folder, f"{git_url(folder)}#egg=railgun&subdirectory=sdk/python")
+    try_with_pip(folder, git_url(folder))
 
 
 def the_root_describes_the_client_under_its_own_name(_: Path, folder: Path) -> None:

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 PROJECT = Path(__file__).resolve().parent.parent
-ROOT = PROJECT if (PROJECT / "client").is_dir() else PROJECT.parent.parent  # in an sdist, or not
+ROOT = PROJECT.parent.parent
 LIBRARY = ("client", "common/tls", "common/wire", "common/base")  # in link order
 NATIVE = "sdk/python/native"
 COMPILER = shlex.split(os.environ.get("CC", "cc"))
@@ -108,13 +108,12 @@ def version() -> str:
     return str(re.findall(r'RG_VERSION "(.*)"', (ROOT / "client/railgun.h").read_text())[0])
 
 
-def project_in(home: Path) -> Any:
-    """The root and sdk/python both describe the package, under different names."""
-    return tomllib.loads((home / "pyproject.toml").read_text())["project"]
+def read_project() -> Any:
+    return tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 
 
-def metadata(home: Path) -> bytes:
-    project = project_in(home)
+def metadata() -> bytes:
+    project = read_project()
     readme = (PROJECT / "README.md").read_bytes()
     return (f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {version()}\n"
             f"Summary: {project['description']}\nLicense: {project['license']['text']}\n"
@@ -150,29 +149,27 @@ def pack_wheel(folder: Path, distribution: str, tag: str, files: dict[str, bytes
     return path
 
 
-def write_wheel(folder: Path, home: Path, archives: Path | None) -> str:
+def write_wheel(folder: Path, archives: Path | None) -> str:
     tag = "cp311-abi3-" + re.sub(r"\W", "_", sysconfig.get_platform())
-    about = {"METADATA": metadata(home)}
-    return pack_wheel(folder, project_in(home)["name"], tag, package_files(archives), about).name
+    about = {"METADATA": metadata()}
+    return pack_wheel(folder, read_project()["name"], tag, package_files(archives), about).name
 
 
 def build_wheel(wheel_directory: str, config_settings: object = None,
                 metadata_directory: object = None) -> str:
-    return write_wheel(Path(wheel_directory), Path.cwd(), None)
+    return write_wheel(Path(wheel_directory), None)
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
-    home = Path.cwd()
-    top = stem_of(project_in(home)["name"])
+    top = stem_of(read_project()["name"])
     with tarfile.open(Path(sdist_directory, f"{top}.tar.gz"), "w:gz") as sdist:
-        sdist.add(home / "pyproject.toml", f"{top}/pyproject.toml")
         for name in ("README.md", "backend", "railgun"):
-            sdist.add(PROJECT / name, f"{top}/{(PROJECT / name).relative_to(home)}")
-        for name in ("LICENSE", NATIVE, *LIBRARY):
+            sdist.add(PROJECT / name, f"{top}/{(PROJECT / name).relative_to(ROOT)}")
+        for name in ("pyproject.toml", "LICENSE", NATIVE, *LIBRARY):
             sdist.add(ROOT / name, f"{top}/{name}")
         entry = tarfile.TarInfo(f"{top}/PKG-INFO")
-        entry.size = len(metadata(home))
-        sdist.addfile(entry, io.BytesIO(metadata(home)))
+        entry.size = len(metadata())
+        sdist.addfile(entry, io.BytesIO(metadata()))
     return f"{top}.tar.gz"
 
 
@@ -184,7 +181,7 @@ def main() -> None:
     result.add_argument("--package", type=Path, metavar="DIR", help="write DIR/railgun")
     arguments = parser.parse_args()
     if arguments.wheel:
-        print(arguments.wheel / write_wheel(arguments.wheel, PROJECT, arguments.archives))
+        print(arguments.wheel / write_wheel(arguments.wheel, arguments.archives))
         return
     files = package_files(arguments.archives)
     shutil.rmtree(arguments.package / "railgun", ignore_errors=True)
