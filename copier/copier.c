@@ -365,7 +365,7 @@ static void report(struct source_list *self, struct round *round)
         request.has_problem = true;
         request.problem = buf_span(&round->why);
         request.complete_us = round->why.size == 0 ? stamp_us : 0;
-        request.agreed_us = info.has_remarks_sum ? stamp_us : 0;
+        request.agreed_us = stamp_us;
         request.has_warning = self->outcomes.warning != NULL;
         request.warning = span_of_text(self->outcomes.warning);
     }

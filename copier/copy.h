@@ -146,12 +146,6 @@ static inline bool copy_awaits_verifying(const struct copy *self)
     return self->info.verified != 0 && self->info.verified < MIRROR_VERIFIED;
 }
 
-/* logd takes sizes from that level on. */
-static inline bool copy_has_level_5(const struct copy *self)
-{
-    return copy_ok_view(buf_span(&self->answer)).takes_sizes;
-}
-
 /* --- attempt.c: the reader at the source, and what was read with it --- */
 
 /* Begin a new attempt, unless the last one still has its connection. */

@@ -69,8 +69,7 @@ static int bring(struct rg_client *home, struct span name, struct routes theirs)
                .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
                WITH_MESSAGE(exchange, exchange_spec, .gateway = theirs.gateway,
                             .bindings = theirs.bindings));
-    int result = site_takes_jobs(home) ? SITE_ASK(home, ENSURE, &body)
-                                       : error_note(ERR_UNSUPPORTED, "upgrade this site");
+    int result = SITE_ASK(home, ENSURE, &body);
     struct ensure_ok_view found = ensure_ok_view(result == 0 ? buf_span(&body) : span_of(""));
     if (result != 0 || found.result == RAILGUN__ENSURE_OK__RESULT__CREATED) {
         return result;

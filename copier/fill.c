@@ -123,7 +123,7 @@ static int read_all(struct copy *self, struct due due, struct page *page)
         read_state(self);
         page->is_at_end = due_phase(self) == FILL_SETTLING;
     }
-    page->has_level_5 = copy_has_level_5(self);
+    page->is_for_copy = true;
     if (!page->is_at_end) {
         return read_page(self, page);
     }

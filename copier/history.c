@@ -100,9 +100,6 @@ int history_check(struct copy *self, const struct page *page)
     const struct source_info *info = &attempt->info;
     const struct source_type *type = self->mirror->type;
     uint64_t now_us = max_u64(self->sight.stamp_us, self->info.now_us);
-    if (type->id_needs_level_5 && !page->has_level_5) {
-        buf_reset(&attempt->info.id);
-    }
     attempt->is_passed = self->next > 1 && info->first > self->next;
     struct span id = info->id.size != 0 ? self->info.source_id : span_of("");
     bool has_new_id = id.size != 0 && !span_equal(id, buf_span(&info->id));

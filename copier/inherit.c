@@ -28,12 +28,11 @@ int inherit(struct copy *self)
 {
     const struct source_type *type = self->mirror->type;
     const struct attempt *attempt = &self->attempt;
-    if (type->ids == NULL || !copy_has_level_5(self)) {
+    if (type->ids == NULL) {
         return 0;
     }
     int result = inherit_ancestors(self);
-    bool has_more = attempt->state.mark.session != 0; /* version 0.3.0 cannot tell its IDs */
-    while (result == 0 && has_more) {
+    for (bool has_more = true; result == 0 && has_more;) {
         LOCAL_BUF(bytes);
         result = type->ids(attempt->reader, self->info.ids, self->next, &bytes, &self->why);
         struct copied_ids_view ids = copied_ids_view(buf_span(&bytes));

@@ -7,8 +7,6 @@ void known_ask(struct copy *self)
 {
     struct attempt *attempt = &self->attempt;
     attempt->state.known = attempt->known;
-    attempt->state.takes_patches = copy_has_level_5(self);
-    attempt->state.lacks_jobs = !site_takes_jobs(self->mirror->home);
     attempt->state.copier =
         (struct copier_view){.id = hash_bytes(uuid_span(&self->sight.id), 0), .end = self->next};
     if (attempt->has_sample) { /* it is compared with the whole set */
@@ -40,15 +38,8 @@ static void join_roster(struct attempt *attempt)
 
 void known_complete(struct copy *self)
 {
-    struct source_state *state = &self->attempt.state;
-    if (state->same_groups) {
+    if (self->attempt.state.same_groups) {
         join_roster(&self->attempt);
-    }
-    if (self->mirror->type->marks_states && state->mark.session == 0 && state->frozen == 0 &&
-        state->groups.size != 0) {
-        remarks_add(&state->remarks, REMARK(REPEATS),
-                    "if the source is lost, each group repeats all since its oldest "
-                    "unacknowledged message, and lists no dead letters: upgrade the source");
     }
 }
 

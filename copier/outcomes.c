@@ -16,10 +16,9 @@ enum { RETRY_US_MAX = 60000000 };
 
 #define NEEDS_RIGHT                                                                                \
     "At the source, give the mirror's user the rule 'allow sub stream:" KAFKA_TXN_TABLE "'"
-#define NEEDS_LEVEL "Raise this cluster's level to 5"
-#define WARNING(remedy)                                                                            \
+#define WARNING                                                                                    \
     "the outcomes of Kafka's transactions are not copied. If an exactly-once Flink job has "       \
-    "written to these streams, it cannot resume here yet. " remedy                                 \
+    "written to these streams, it cannot resume here yet. " NEEDS_RIGHT                            \
     ". Keep the source's streams frozen, and repeat `mirror promote` until this warning is gone"
 
 /* What the lists of one turn say. */
@@ -81,7 +80,8 @@ static void turn_begin(struct turn *self, const struct mirror *mirror, struct sp
 
 /* --- one row --- */
 
-/* A stream that is not listed was deleted. Release 0.3.0 has not noted the streams. */
+/* Are all records of the streams with these IDs here? A stream that is not listed was deleted.
+ * A row of format 4 names no streams. */
 static bool has_all_records(const struct turn *self, struct span ids)
 {
     bool has_one = ids.size == 0;
@@ -247,8 +247,8 @@ static int copy_producers(const struct turn *self, struct span stream)
     LOCAL_BUF(body);
     VIEW_WRITE(&body, transact, .stream = stream, .op = RAILGUN__TRANSACT__OP__LIST);
     int result = SITE_ASK(self->source, TRANSACT, &body);
-    if (result != 0) { /* release 0.3.0 cannot list them */
-        return result == ERR_DENIED || result == ERR_BAD_REQUEST ? 0 : result;
+    if (result != 0) {
+        return result == ERR_DENIED ? 0 : result;
     }
     VIEW_EACH (producer_info, each, transact_ok_view(buf_span(&body)).producers) {
         if (each.ended && count < PRODUCERS_MAX) {
@@ -305,18 +305,17 @@ static int try_pass(struct outcomes *self, const struct turn *turn, uint64_t unt
     bool is_listed = turn->source_table.size != 0;
     int refusal = check_right(turn);
     int result = refusal == 0 && is_listed ? go_on(self, turn, until_us) : refusal;
-    if (result != ERR_DENIED) {
+    if (refusal != ERR_DENIED) {
         self->is_over = result == 0;
         self->warning = result == 0 ? "" : self->warning;
         return result;
     }
     uint64_t now_us = client_now_us();
-    self->warning = refusal != 0 ? WARNING(NEEDS_RIGHT) : WARNING(NEEDS_LEVEL);
+    self->warning = WARNING;
     if (self->denied_us == 0) {
         self->denied_us = now_us;
         log_warn("the outcomes of Kafka's transactions are not copied",
-                 "remedy=\"%s\" action=\"the switch goes on\"",
-                 refusal != 0 ? NEEDS_RIGHT : NEEDS_LEVEL);
+                 "remedy=\"%s\" action=\"the switch goes on\"", NEEDS_RIGHT);
     }
     self->retry_us = now_us + min_u64((now_us - self->denied_us) / 4, RETRY_US_MAX);
     self->is_over = !is_listed; /* the goal changes when it is */

@@ -3,8 +3,8 @@
  * rows of the source's table of transactions into this site's table. It also tells these copies of
  * their producers. A pass can be repeated.
  *
- * Mirrors from release 0.3.0 may lack the right or the level for a pass. Their copies are promoted
- * with a warning, and the pass follows when it is allowed. */
+ * The mirror's user may lack the right to read the source's table. The copies are then promoted
+ * with a warning, and the pass follows when the user gets the right. */
 #ifndef COPIER_OUTCOMES_H
 #define COPIER_OUTCOMES_H
 

@@ -45,9 +45,8 @@ void outdated_renew(struct copy *self)
     if (!may_go) {
         return;
     }
-    int result = copy_delete(self);
-    self->has_diverged = result == ERR_DENIED; /* below level 5 */
-    if (result == 0) {
+    self->has_diverged = false;
+    if (copy_delete(self) == 0) {
         log_warn("a copy cannot follow its source", "stream=%s action=\"it is copied anew\"",
                  self->name);
     }

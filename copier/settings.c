@@ -58,14 +58,8 @@ int settings_apply(struct copy *self)
                                                  : RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
                                   .origins = origins,
                                   .stream_view = &spec};
-    if (spec.timers_of.size != 0 && !site_takes_jobs(self->mirror->home)) {
-        return error_note(ERR_UNSUPPORTED, MIRROR_NEEDS_JOBS);
-    }
-    if ((spec.queue || spec.bindings.size != 0) && !site_takes_jobs(self->mirror->home)) {
-        return error_note(ERR_UNSUPPORTED, MIRROR_NEEDS_QUEUES);
-    }
     attempt->settings = settings;
-    /* An earlier release has copied this version without its timers. */
+    /* A copy from before format 6 can have this version, but lack the setting `timers`. */
     return spec.timers || self->sight.has_other_bindings || origins.size != 0 ||
                    request.version == 0 || request.version != self->sight.version
                ? ensure(self, request, self->sight.version)

@@ -138,9 +138,8 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
     do {
         LOCAL_BUF(body);
         VIEW_WRITE(&body, read_state, .stream = stream, .stream_id = id, .after = buf_span(&after),
-                   .known_view = &ret_state->known, .takes_patches = ret_state->takes_patches,
-                   .head_only = ret_state->head_only, .takes_jobs = !ret_state->lacks_jobs,
-                   .takes_queues = !ret_state->lacks_jobs,
+                   .known_view = &ret_state->known, .takes_patches = true,
+                   .head_only = ret_state->head_only, .takes_jobs = true, .takes_queues = true,
                    .copier_view = ret_state->copier.end != 0 ? &ret_state->copier : NULL);
         int result = SITE_ASK(client, READ_STATE, &body);
         if (result != 0) {
@@ -197,18 +196,10 @@ void site_put_remarks(struct rg_client *client, const struct copy_info_view *inf
     uint64_t bytes_max = min_u64(client->limits.frame_bytes_max / 2, MIRROR_REMARKS_BYTES_MAX);
     client_unlock(client);
     remarks_pack(remarks, bytes_max);
-    if (info->has_remarks_sum && info->remarks_sum != mirror_remarks_sum(buf_span(remarks))) {
+    if (info->remarks_sum != mirror_remarks_sum(buf_span(remarks))) {
         request->has_remarks = true;
         request->remarks = buf_span(remarks);
     }
-}
-
-bool site_takes_jobs(struct rg_client *client)
-{
-    client_lock(client);
-    bool takes = client->limits.takes_jobs;
-    client_unlock(client);
-    return takes;
 }
 
 int site_explain(int result, const char *place, struct buf *why)

@@ -37,12 +37,9 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
                struct source_state *ret_state, struct buf *ret_head);
 void source_state_release(struct source_state *self);
 
-/* Put the remarks into the request, unless the stream with this `info` has them or takes none. */
+/* Put the remarks into the request, unless the stream with this `info` already has them. */
 void site_put_remarks(struct rg_client *client, const struct copy_info_view *info,
                       struct buf *remarks, struct copy_view *request);
-
-/* As in HelloOk. During an upgrade, frontd may be older than this program. */
-bool site_takes_jobs(struct rg_client *client);
 
 /* If `result` is an error, and `why` is empty, append rg_last_error. Returns `result`. */
 int site_explain(int result, const char *place, struct buf *why);

@@ -78,7 +78,7 @@ struct page {
     uint64_t from; /* the engine sets both to the first offset that it wants */
     uint64_t next;
     bool is_at_end;   /* no record could be read beyond `next`, at some moment during the call */
-    bool has_level_5; /* of the copy; set by the engine. page_set_size needs it */
+    bool is_for_copy; /* set by the engine: the page will be stored, not only compared */
     /* is_null, replaces and ttl_ms come from headers and from settings, which may change. */
     bool has_derived_fields;
     uint64_t refused; /* the first record whose subject is not valid here; 0: none */
@@ -109,10 +109,10 @@ struct source_state {
     /* Optional: a number that changes when clients publish or consume, but not with what the system
      * does by itself. Otherwise each change of `end` or `groups` delays a promotion. */
     uint64_t motion;
-    /* Only Railgun. The engine sets these five, for ReadState; */
+    /* Only Railgun. The engine sets these three, for ReadState; */
     struct state_mark_view known;
     struct copier_view copier;
-    bool takes_patches, head_only, lacks_jobs;
+    bool head_only;
     /* and these are as in SourceState. */
     struct state_mark_view mark;
     bool same_groups, needs_all;
@@ -128,13 +128,11 @@ struct source_type {
     bool can_freeze;        /* otherwise a stream counts as frozen when it has long been still */
     bool can_take_over;     /* its stream may be a promoted copy of ours: see source_info.copy */
     bool has_pipelines;     /* its groups store outputs and dead letters in other streams */
-    bool marks_states;      /* source_state.mark is missing only if the source is outdated */
     bool shows_activity;    /* the clock never has to stand in for source_item.activity */
     bool id_is_stable;      /* another ID always means another stream */
     bool id_proves_history; /* on one connection, the same ID means the same records */
 
     /* What the engine must allow for. */
-    bool id_needs_level_5;      /* a copier of 0.3.0 would miss the ID, and stop */
     bool compacts_out_of_order; /* a record may go before those that it has displaced */
     bool is_costly_to_describe; /* so many idle streams are described seldom */
 

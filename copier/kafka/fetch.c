@@ -48,7 +48,7 @@ static rd_kafka_resp_err_t add(struct page *page, const rd_kafka_message_t *mess
     }
     VIEW_WRITE(out, record, .has_event_ms = ms >= 0, .event_ms = ms >= 0 ? (uint64_t) ms : 0,
                .is_null = message->payload == NULL);
-    if (page->has_level_5) { /* the topic's setting may change, or have changed */
+    if (page->is_for_copy) { /* the topic's setting may change, or have changed */
         pb_append_varint(out, RECORD__SHOWS_STORED_TIME,
                          type == RD_KAFKA_TIMESTAMP_LOG_APPEND_TIME);
     }
@@ -167,7 +167,7 @@ static int set_size(struct reader *reader, size_t bytes_max, struct page *page, 
     struct sample *sample = &reader->sample;
     if (page->from < sample->from || page->next > sample->end) {
         LOCAL_PAGE(larger, page->from);
-        larger.has_level_5 = true;
+        larger.is_for_copy = true;
         bool is_cut = page->batch.size >= bytes_max && bytes_max < SAMPLE_BYTES;
         int result = is_cut ? fetch(reader, UINT64_MAX, SAMPLE_BYTES, &larger, why) : 0;
         if (result != 0) {
@@ -193,7 +193,7 @@ int fetch_page(struct reader *reader, size_t bytes_max, struct page *page, struc
         reader->gap_from = page->count != 0 ? page_offset(page, page->count - 1) + 1 : from;
         reader->gap_end = page->next;
     }
-    return result == 0 && page->has_level_5 && page->count != 0
+    return result == 0 && page->is_for_copy && page->count != 0
                ? set_size(reader, bytes_max, page, why)
                : result;
 }

@@ -331,14 +331,30 @@ static bool has_wanted(const struct groups *self, const rd_kafka_topic_partition
     return false;
 }
 
+/* List the consumer groups, and ask for the positions that are due. A wide scan also looks for the
+ * groups that this list leaves out. */
+static rd_kafka_resp_err_t ask_source(struct groups *self, bool is_wide, bool is_full)
+{
+    rd_kafka_resp_err_t error = client_renew(self);
+    if (error != 0) {
+        return error;
+    }
+    error = list_consumers(self);
+    if (error != 0) {
+        return error;
+    }
+    error = is_wide ? list_all(self) : RD_KAFKA_RESP_ERR_NO_ERROR;
+    if (error != 0) {
+        return error;
+    }
+    error = ask_due(self, is_full);
+    return error != 0 || !is_wide ? error : probe(self);
+}
+
 rd_kafka_resp_err_t groups_scan(struct groups *self, bool is_full)
 {
     bool is_wide = is_full || self->scan_us >= self->wide_us + WIDE_US;
-    rd_kafka_resp_err_t error = client_renew(self);
-    error = error != 0 ? error : list_consumers(self);
-    error = error != 0 || !is_wide ? error : list_all(self);
-    error = error != 0 ? error : ask_due(self, is_full);
-    error = error != 0 || !is_wide ? error : probe(self);
+    rd_kafka_resp_err_t error = ask_source(self, is_wide, is_full);
     if (error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE) {
         buf_reset(&self->rights);
         remarks_add(&self->rights, REMARK(LEFT_BEHIND), "the source does not show its groups");

@@ -18,12 +18,28 @@ enum { THREADS = 16 };
 /* A call only times out. The cause, such as a wrong password, is reported here. */
 static _Thread_local char cause[TEXT_SIZE];
 
+/* Does this client log in with SCRAM, in a librdkafka that repeats its nonce? */
+static bool has_faulty_scram(rd_kafka_t *client)
+{
+    enum { SCRAM_VERSION = 0x02060100 };
+    char mechanism[TEXT_SIZE] = "";
+    size_t size = sizeof(mechanism);
+    (void) rd_kafka_conf_get(rd_kafka_conf(client), "sasl.mechanisms", mechanism, &size);
+    return rd_kafka_version() < SCRAM_VERSION &&
+           span_begins_with(span_of(mechanism), span_of("SCRAM"));
+}
+
 static void on_error(rd_kafka_t *client, int error, const char *text, void *ud)
 {
-    (void) client;
     (void) ud;
-    if (error != RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) {
-        login_explain(text, cause);
+    if (error == RD_KAFKA_RESP_ERR__AUTHENTICATION && has_faulty_scram(client)) {
+        (void) str_format(cause, TEXT_SIZE,
+                          "check the password. Also, librdkafka %s cannot log in at Kafka 4 with "
+                          "SCRAM: install 2.6.1 or later (docs/operate/install.md), or use PLAIN "
+                          "or a client certificate. %s",
+                          rd_kafka_version_str(), text);
+    } else if (error != RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) {
+        (void) str_format(cause, TEXT_SIZE, "%s", text);
     }
 }
 
@@ -210,7 +226,6 @@ int main(int argc, char **argv)
 {
     static const struct source_type kafka = {
         .id_is_stable = true,
-        .id_needs_level_5 = true,
         .is_costly_to_describe = true,
         .threads = THREADS,
         .connect = connect_to,

@@ -63,8 +63,6 @@ static inline int kafka_check(rd_kafka_resp_err_t error, const char *what, struc
 
 /* login.c: returns NULL if the properties in `secret` are wrong. */
 rd_kafka_conf_t *login_conf(const char *secret, struct buf *why);
-/* Write an error of librdkafka, or its true cause. */
-void login_explain(const char *error, char cause[TEXT_SIZE]);
 /* Make the client, unless it exists. `settings` has NAME=VALUE, separated by spaces. They stay in
  * `conf` for the next client. */
 bool login_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client,

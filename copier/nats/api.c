@@ -49,8 +49,7 @@ int api_ask(natsConnection *connection, const char *what, const char *name, cons
     int result =
         status == NATS_OK ? api_read(message, ret_answer, why) : api_fail(connection, status, why);
     natsMsg_Destroy(message);
-    bool is_quoted = status == NATS_TIMEOUT && strstr(buf_text(why), buf_text(&subject)) != NULL;
-    return is_quoted ? ERR_DENIED : result;
+    return result;
 }
 
 natsStatus requests_open(struct requests *self, natsConnection *connection)

@@ -33,7 +33,7 @@ struct source {
     struct hash *streams;
     uint64_t names_us, names_due_us;
     uint64_t losses;
-    bool may_not_ask_names;
+    unsigned names_failures; /* in a row: STREAM.NAMES has failed, and STREAM.LIST has not */
 };
 
 /* Only keys.c changes it. */
@@ -108,7 +108,7 @@ uint64_t requests_number(const natsMsg *reply);
 void requests_close(struct requests *self, bool may_get_more);
 /* "No message found" is an answer, not an error. */
 int api_read(const natsMsg *message, struct jet_object *ret_answer, struct buf *why);
-/* Send a request to $JS.API.`what``name`. ERR_DENIED: the login lacks that permission. */
+/* Send a request to $JS.API.`what``name`. */
 int api_ask(natsConnection *connection, const char *what, const char *name, const char *body,
             struct jet_object *ret_answer, struct buf *why);
 /* Get all pages of a list of streams, or of the consumers of one, as api_items does. `missing` gets

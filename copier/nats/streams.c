@@ -37,20 +37,28 @@ static void name_add(struct source *self, struct hash *before, struct span shown
     (void) hash_put(self->streams, span_make(one->name, name.size), one); /* it was not there */
 }
 
-/* A login from the time of version 0.3.0 may only have the right for the long list. */
+/* Get the items of STREAM.NAMES, or else those of the much longer STREAM.LIST. A request that the
+ * login may not send only times out. So the names are given up after repeated failures. */
+static int list_streams(struct source *self, struct buf *items, struct buf *missing,
+                        struct buf *why)
+{
+    enum { NAMES_FAILURES_MAX = 2 };
+    LOCAL_BUF(names_why);
+    if (self->names_failures < NAMES_FAILURES_MAX &&
+        api_list(self->connection, "STREAM.NAMES", "", items, missing, &names_why) == 0) {
+        self->names_failures = 0;
+        return 0;
+    }
+    int result = api_list(self->connection, "STREAM.LIST", "", items, missing, why);
+    self->names_failures += result == 0 && self->names_failures < NAMES_FAILURES_MAX;
+    return result;
+}
+
 static int names_ask(struct source *self, uint64_t now_us, struct buf *why)
 {
     LOCAL_BUF(items);
     LOCAL_BUF(missing);
-    size_t said = why->size;
-    int result = self->may_not_ask_names
-                     ? ERR_DENIED
-                     : api_list(self->connection, "STREAM.NAMES", "", &items, &missing, why);
-    if (result == ERR_DENIED) {
-        why->size = said;
-        result = api_list(self->connection, "STREAM.LIST", "", &items, &missing, why);
-        self->may_not_ask_names = result == 0;
-    }
+    int result = list_streams(self, &items, &missing, why);
     if (result != 0) {
         return result;
     }

@@ -1,5 +1,4 @@
-/* listing: the streams of a Railgun source, kept up to date by asking only for differences. Release
- * 0.3.0 answers with the whole list each time. */
+/* listing: the streams of a Railgun source, kept up to date by asking only for differences. */
 #ifndef COPIER_RAILGUN_LISTING_H
 #define COPIER_RAILGUN_LISTING_H
 

@@ -71,9 +71,6 @@ struct reader {
 
 static int explain(int result, struct buf *why)
 {
-    if (result == ERR_UNKNOWN_FRAME) {
-        (void) error_note(result, "its release is too old: mirrors need level 4");
-    }
     return site_explain(result, "at the source", why);
 }
 
@@ -479,7 +476,6 @@ int main(int argc, char **argv)
     static const struct source_type type = {.can_freeze = true,
                                             .can_take_over = true,
                                             .has_pipelines = true,
-                                            .marks_states = true,
                                             .shows_activity = true,
                                             .id_is_stable = true,
                                             .id_proves_history = true,

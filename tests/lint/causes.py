@@ -12,8 +12,8 @@ from pathlib import Path
 
 HEADER = Path("common/base/causes.h")
 PHRASES = dict(re.findall(r'#define PHRASE_(\w+) +"(.*)"', HEADER.read_text()))
-# All but the first read the errors of foreign programs.
-EXEMPT = "common/base/causes.c", "copier/kafka/login.c", "copier/nats/api.c", "tierd/store/role.c"
+# The second file reads the errors of a foreign program.
+EXEMPT = "common/base/causes.c", "tierd/store/role.c"
 TEXT = r"[^,;]*?(?:detail|why|reason|problem|cause|said|error|refusal)\b(?!->|\.(?!data))[^,;]*"
 IN_C = re.compile(
     rf"\b(?:strstr|strcasestr|memmem)\({TEXT},"

@@ -27,7 +27,7 @@ static struct {
     char text[TEXT_SIZE];
     char id[TEXT_SIZE];
     uint64_t floor, per_key, per_key_of_page;
-    bool has_problem, is_old;
+    bool has_problem;
     struct copy_info_view info;
 } home;
 
@@ -185,8 +185,7 @@ static int home_copy(struct copy_view ask, struct buf *out)
     info->complete_us = max_u64(info->complete_us, ask.complete_us);
     info->now_us = now_us;
     info->lag_ms = (now_us - info->complete_us) / 1000;
-    VIEW_WRITE(out, copy_ok, .next_offset = end_of(home.text), .copy_view = info,
-               .takes_sizes = !home.is_old);
+    VIEW_WRITE(out, copy_ok, .next_offset = end_of(home.text), .copy_view = info);
     return result;
 }
 
@@ -231,7 +230,6 @@ uint64_t client_now_us(void)
 void test_begin(void)
 {
     static const struct source_type type = {.id_is_stable = true,
-                                            .id_needs_level_5 = true,
                                             .is_costly_to_describe = true,
                                             .open = far_open,
                                             .close = far_close,
@@ -402,13 +400,11 @@ TEST(retention_may_pass_a_copy_of_kafka_only_for_a_minute)
     ck_assert(home.info.diverged);
 }
 
-TEST(an_identity_lets_retention_pass_a_copy_but_is_stored_only_at_level_5)
+TEST(an_identity_lets_retention_pass_a_copy)
 {
     far.id = "id";
-    home.is_old = true;
     turn(1, "a", "a");
-    ck_assert_str_eq(home.id, "");
-    home.is_old = false;
+    ck_assert_str_eq(home.id, "id");
     turn(1, "ab", "ab");
     turn(1, "abc", "abc");
     far.first = 5;
