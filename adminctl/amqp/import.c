@@ -140,24 +140,36 @@ static int apply(const struct import *self, struct ctl *ctl)
     return 0;
 }
 
-static int amqp_import(struct ctl *ctl)
+/* Read the file and plan its requests. Send them unless this is a dry run. `home` gets the name of
+ * the namespace for the default vhost. */
+static int import_file(struct import *self, struct ctl *ctl, struct buf *home)
 {
     LOCAL_MESSAGE(Railgun__AccessOk, who);
+    int result = definitions_load(&self->file, ctl->namespace_ != NULL);
+    if (result != 0) {
+        return result;
+    }
+    result = access_whoami(ctl, &who);
+    if (result != 0) {
+        return result;
+    }
+    const char *given = context_namespace(ctl);
+    buf_append_text(home, given != NULL ? given : or_empty(who->user->namespace_));
+    self->file.home = buf_text(home);
+    result = plan(self, ctl);
+    return result != 0 || given_dry_run ? result : apply(self, ctl);
+}
+
+static int amqp_import(struct ctl *ctl)
+{
     LOCAL_BUF(home);
     struct import self = {.file = {.path = ctl->arguments[0], .skips = &given_skips},
                           .out = report_list(ctl),
                           .is_dry_run = given_dry_run};
-    int result = definitions_load(&self.file, ctl->namespace_ != NULL);
-    result = result == 0 ? access_whoami(ctl, &who) : result;
+    int result = import_file(&self, ctl, &home);
     if (result == 0) {
-        const char *given = context_namespace(ctl);
-        buf_append_text(&home, given != NULL ? given : or_empty(who->user->namespace_));
-        self.file.home = buf_text(&home);
-        result = plan(&self, ctl);
-    }
-    result = result == 0 && !given_dry_run ? apply(&self, ctl) : result;
-    result = result == 0 ? report_end(&self.out) : result;
-    if (self.out != NULL) {
+        result = report_end(&self.out);
+    } else {
         output_discard(&self.out);
     }
     for (size_t i = 0; i < self.count; i++) {

@@ -484,8 +484,9 @@ int import_plan_vhost(struct import *self, struct ctl *inside, const char *name)
         collect_binding(&vhost, item);
     }
     result = plan_policies(&vhost);
-    bool has_policies = label_of(buf_span(&vhost.policies), "amqp.policy").size != 0;
-    result = result == 0 && has_policies ? collect_stored(&vhost) : result;
+    if (result == 0 && label_of(buf_span(&vhost.policies), "amqp.policy").size != 0) {
+        result = collect_stored(&vhost);
+    }
     hash_destroy(&vhost.by_name[0]);
     hash_destroy(&vhost.by_name[1]);
     LIST_POP_EACH (struct thing, thing, &vhost.things, link) {

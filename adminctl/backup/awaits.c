@@ -14,6 +14,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/hold.h"
 
+#include "adminctl/backup/routing.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 
@@ -23,27 +24,19 @@ enum {
 
 /* --- lists --- */
 
-static int append_item(void *ud, const Railgun__ListItem *item)
-{
-    LOCAL_BUF(packed);
-    scan_pack(&packed, &item->base);
-    pb_append_bytes(ud, LIST_OK__ITEMS, buf_span(&packed));
-    return 0;
-}
-
 /* Append a ListOk. */
 static int list_streams(struct ctl *ctl, struct buf *out)
 {
     Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                              WITH(routes, true)};
-    return namespaces_walk(ctl, &request, "list the queues", append_item, out);
+    return namespaces_fetch(ctl, &request, "list the queues", out);
 }
 
 static int list_exchanges(struct ctl *ctl, struct buf *out)
 {
     Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
                              WITH(known, 0)};
-    return namespaces_walk(ctl, &request, "list the exchanges", append_item, out);
+    return namespaces_fetch(ctl, &request, "list the exchanges", out);
 }
 
 static void append_line(struct buf *out, struct span line)
@@ -67,17 +60,6 @@ static bool set_add(struct hash *set, struct span name)
 static bool is_relay(const char *stream, const struct backup *backup)
 {
     return amqp_is_relay(span_of(stream), span_or_empty(backup->spec->gateway));
-}
-
-/* Zeroed if the stream is no queue. It borrows from `packed` and `room`. */
-static struct amqp_declared queue_of(const struct backup *backup, struct buf *packed,
-                                     struct buf *room)
-{
-    struct amqp_declared queue;
-    scan_pack(packed, &backup->spec->base);
-    return amqp_queue_read(span_of(backup->name), buf_span(packed), room, &queue)
-               ? queue
-               : (struct amqp_declared){0};
 }
 
 static bool is_bound_to(struct span bindings, const struct hash *exchanges)
@@ -138,7 +120,7 @@ int awaits_save(struct ctl *ctl, struct backup *backup)
     LOCAL_BUF(room);
     LOCAL_BUF(streams);
     LOCAL_BUF(listed);
-    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    struct amqp_declared queue = routing_queue_of(backup, &packed, &room);
     struct span dead_exchange = amqp_queue_dead_exchange(&queue);
     bool feeds_all = is_relay(backup->name, backup);
     backup->has_feeds = feeds_all || dead_exchange.data != NULL;
@@ -232,7 +214,7 @@ static void guess_feeds(const struct restoring *part, struct buf *out)
 {
     LOCAL_BUF(packed);
     LOCAL_BUF(room);
-    struct amqp_declared queue = queue_of(&part->backup, &packed, &room);
+    struct amqp_declared queue = routing_queue_of(&part->backup, &packed, &room);
     struct span exchange = amqp_queue_dead_exchange(&queue);
     struct span key = amqp_queue_dead_key(&queue);
     if (exchange.data != NULL && exchange.size == 0 && key.size != 0) {

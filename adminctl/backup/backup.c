@@ -152,6 +152,13 @@ static int end_run(struct writing *self)
     return chunk_writer_is_full(self->chunk) ? write_chunk(self) : 0;
 }
 
+/* Write all records that are collected but not yet in the archive. */
+static int write_rest(struct writing *self)
+{
+    int result = end_run(self);
+    return result != 0 ? result : write_chunk(self);
+}
+
 /* The records before `end` that were not taken are removed. */
 static int take_blanks(struct writing *self, uint64_t end)
 {
@@ -323,8 +330,7 @@ static int write_records(struct writing *self)
                           "its limits, or pause its publishers or consumers",
                           self->backup.name);
     }
-    result = result == 0 ? end_run(self) : result;
-    return result == 0 ? write_chunk(self) : result;
+    return result != 0 ? result : write_rest(self);
 }
 
 static void settle_ends(struct writing *self)
@@ -404,13 +410,18 @@ static int write_table(struct writing *self)
                      : ctl_refuse(ERR_IO, "stream '%s' changes faster than it is read",
                                   self->backup.name);
     }
-    result = result == 0 ? end_run(self) : result;
-    result = result == 0 ? write_chunk(self) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = write_rest(self);
+    if (result != 0) {
+        return result;
+    }
     self->progress.count = self->earlier_records;
     self->timers += self->backup.timers;
     self->tables++;
     settle_ends(self);
-    result = result == 0 ? write_description(self) : result;
+    result = write_description(self);
     return result == 0 ? runs_find(self->ctl, &self->backup, &self->runs) : result;
 }
 
@@ -424,9 +435,18 @@ static int write_timers(struct writing *self)
     const char *table_prefix = STR_FORMAT(ARCHIVE_NAME_SIZE, BACKUP_TIMERS "%s", prefix);
     int result = moved_join_series(
         self->ctl, STR_FORMAT(NAME_SIZE_MAX + 1, "%.*s", (int) table.size, table.data));
-    result = result == 0 ? begin_files(self, table, table_prefix) : result;
-    result = result == 0 ? write_table(self) : result;
-    result = result == 0 ? transactions_await(self->ctl, name, self->runs.end) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = begin_files(self, table, table_prefix);
+    if (result != 0) {
+        return result;
+    }
+    result = write_table(self);
+    if (result != 0) {
+        return result;
+    }
+    result = transactions_await(self->ctl, name, self->runs.end);
     return result == 0 ? begin_files(self, span_of(name), prefix) : result;
 }
 
@@ -444,30 +464,50 @@ static int write_waiting_runs(struct writing *self)
         result = take_record(self, &record);
     }
     buf_reset(&self->runs.waiting);
-    result = result == 0 ? end_run(self) : result;
-    return result == 0 ? write_chunk(self) : result;
+    return result != 0 ? result : write_rest(self);
 }
 
 /* --- the command --- */
 
+/* Write the records that are on their way into or out of the stream: the waiting runs of its timers,
+ * and then the messages that it has moved. A restore may omit the chunks of the latter. */
+static int write_records_in_transit(struct writing *self)
+{
+    int result = transactions_await_outputs(self->ctl, &self->backup);
+    if (result != 0) {
+        return result;
+    }
+    result = write_waiting_runs(self);
+    if (result != 0) {
+        return result;
+    }
+    result = moved_read(self->ctl, &self->backup, &self->blanks, &self->runs.waiting);
+    return result != 0 ? result : write_waiting_runs(self);
+}
+
 static int write_stream(struct writing *self)
 {
     int result = self->backup.spec->timers ? write_timers(self) : 0;
-    result = result == 0 ? write_records(self) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = write_records(self);
     if (result != 0) {
         return result;
     }
     settle(self);
     backup_name_groups(&self->backup, self->groups);
     self->partitions++;
-    result = transactions_await_outputs(self->ctl, &self->backup);
-    result = result == 0 ? write_waiting_runs(self) : result;
-    result = result == 0 ? moved_read(self->ctl, &self->backup, &self->blanks, &self->runs.waiting)
-                         : result;
-    result = result == 0 ? write_waiting_runs(self) : result; /* a restore may omit these chunks */
-    result = result == 0 ? routing_save(self->ctl, &self->backup) : result;
-    result = result == 0 ? awaits_save(self->ctl, &self->backup) : result;
-    return result == 0 ? write_description(self) : result;
+    result = write_records_in_transit(self);
+    if (result != 0) {
+        return result;
+    }
+    result = routing_save(self->ctl, &self->backup);
+    if (result != 0) {
+        return result;
+    }
+    result = awaits_save(self->ctl, &self->backup);
+    return result != 0 ? result : write_description(self);
 }
 
 static int write_next_partition(struct writing *self)
@@ -555,20 +595,34 @@ static int write_file(struct writing *self, const char *path)
     return result == 0 ? show(self, path) : result;
 }
 
+/* Wait for the open transactions of the stream, and write its file. */
+static int back_up(struct writing *self, struct ctl *ctl)
+{
+    int result = transactions_await_chosen(ctl, UINT64_MAX);
+    if (result != 0) {
+        return result;
+    }
+    result = moved_join_series(ctl, ctl->arguments[0]);
+    if (result != 0) {
+        return result;
+    }
+    result = describe(self);
+    if (result != 0) {
+        return result;
+    }
+    if (backup_timers_of(&self->backup).size != 0) {
+        return ctl_refuse(ERR_BAD_REQUEST, "timers are backed up with their stream: name '%s'",
+                          self->backup.spec->timers_of);
+    }
+    return write_file(self, ctl->arguments[1]);
+}
+
 static int stream_backup(struct ctl *ctl)
 {
     struct writing self = {.ctl = ctl, .groups = hash_new()};
     self.backup.name = mem_strdup(ctl->arguments[0]);
     self.archive.now_s = timesource_real_us(timesource_system()) / 1000000;
-    int result = ctl_connect(ctl);
-    result = result == 0 ? transactions_await_chosen(ctl, UINT64_MAX) : result;
-    result = result == 0 ? moved_join_series(ctl, ctl->arguments[0]) : result;
-    result = result == 0 ? describe(&self) : result;
-    if (result == 0 && backup_timers_of(&self.backup).size != 0) {
-        result = ctl_refuse(ERR_BAD_REQUEST, "timers are backed up with their stream: name '%s'",
-                            self.backup.spec->timers_of);
-    }
-    result = result == 0 ? write_file(&self, ctl->arguments[1]) : result;
+    int result = back_up(&self, ctl);
     chunk_writer_destroy(&self.chunk);
     archive_writer_release(&self.archive);
     backup_release(&self.backup);

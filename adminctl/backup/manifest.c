@@ -150,7 +150,7 @@ void backup_write(const struct backup *self, struct buf *json)
     output_text(out, "stream_id", span_of(id));
     output_number(out, "version", self->version);
     output_number(out, "first_offset", self->first_offset);
-    if (self->removed != 0) { /* without next_offset, so that version 0.2.0 refuses the backup */
+    if (self->removed != 0) { /* from format 4 on, a file with removed records has no next_offset */
         output_number(out, "end_offset", self->next_offset);
         output_number(out, "removed", self->removed);
     } else {

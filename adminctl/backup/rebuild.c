@@ -60,14 +60,14 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
         SCAN_FREE(&refusal);
         error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
     }
-    if (!request->stream->has_replicas || (error != ERR_BAD_CONFIG && error != ERR_UNSUPPORTED)) {
+    if (!request->stream->has_replicas || error != ERR_BAD_CONFIG) {
         return ask_explain(ctl, error, refusal, what);
     }
     request->stream->has_replicas = false;
     int result = ASK(ctl, request, what, ret_answer);
     if (result == 0) {
         const char *other = ctl->namespace_;
-        ctl_note("stream '%s' had five replicas, which need five nodes and level 3. When the "
+        ctl_note("stream '%s' had five replicas, which need five nodes. When the "
                  "cluster has them: %s",
                  stream,
                  HINT("adminctl %-s stream set %s --replicas 5", HINT_NAMESPACE(other), stream));
@@ -263,7 +263,7 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
         .keep_ms = keep_ms,
     };
     int error = ASK_QUIETLY(ctl, &request, NULL, NULL);
-    if (error == ERR_UNSUPPORTED || error == ERR_DENIED || error == ERR_OUT_OF_RANGE ||
+    if (error == ERR_DENIED || error == ERR_OUT_OF_RANGE ||
         error == ERR_FENCED) { /* a consumer has joined already */
         ctl_note("group '%s' of stream '%s' gets its position, but not its note: %s", group->name,
                  stream, rg_last_error(ctl->client));
@@ -295,12 +295,6 @@ static int send_dead_list(struct ctl *ctl, const char *stream, const struct back
                    WITH_MESSAGE(group, source_group, .name = span_of(group->name),
                                 .state = buf_span(&part)));
         result = send_fields(ctl, stream, &backup->stream_id, buf_span(&fields), 1, &answer);
-        if (result == 0 && !answer.took_group) {
-            return ctl_refuse(ERR_UNSUPPORTED,
-                              "this server cannot restore the dead letters of group '%s': upgrade "
-                              "it, and repeat the command",
-                              group->name);
-        }
     }
     return result;
 }
@@ -391,35 +385,18 @@ static int send_fields(struct ctl *ctl, const char *stream, const struct uuid *i
 int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, struct span fields,
                  uint64_t *next)
 {
-    struct restore_ok_view answer = {.next_offset = *next, .takes_skips = true};
-    struct restore_view request = restore_view(fields);
-    /* An older server would ignore these fields, so first ask it to skip nothing. */
-    LOCAL_BUF(probe);
-    pb_append_varint(&probe, RESTORE__SKIPS, 0);
-    int result = request.skips.count != 0 || request.has_removed
-                     ? send_fields(ctl, stream, id, buf_span(&probe), *next, &answer)
-                     : 0;
-    if (result == 0 && !answer.takes_skips) {
-        return ctl_refuse(ERR_UNSUPPORTED,
-                          "stream '%s' has removed records, which need level 4: upgrade the "
-                          "cluster, and repeat the command",
-                          stream);
-    }
-    result = result == 0 ? send_fields(ctl, stream, id, fields, *next, &answer) : result;
+    struct restore_ok_view answer = {.next_offset = *next};
+    int result = send_fields(ctl, stream, id, fields, *next, &answer);
     *next = answer.next_offset;
     return result;
 }
 
-/* Anything but UNKNOWN_FRAME is an answer to the request. */
 int rebuild_check(struct ctl *ctl, const char *stream)
 {
     LOCAL_BUF(request);
     struct restore_ok_view answer;
     pb_append_bytes(&request, RESTORE__STREAM, span_of(stream));
     int error = ask_restore(ctl, &request, &answer);
-    if (error == ERR_UNKNOWN_FRAME) {
-        return ctl_refuse(error, "this server cannot restore streams: upgrade it");
-    }
     return error == RG_ERR_DENIED ? CTL_FAIL_CALL(ctl, error, "cannot restore stream '%s'", stream)
                                   : 0;
 }

@@ -19,7 +19,7 @@
 /* StreamSpec.epochs_above for a stream that continues one whose highest known epoch is this. */
 uint64_t rebuild_epochs_above(uint64_t highest);
 
-/* Does the server know how to restore, and may this user do it? */
+/* Check that this user may restore the stream. */
 int rebuild_check(struct ctl *ctl, const char *stream);
 /* *ret_is_new is false if the stream exists. `origin` is the stream in the object store from which
  * it comes, which needs the role root; or NULL. */

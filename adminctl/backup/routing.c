@@ -14,9 +14,8 @@
 #include "adminctl/base/request.h"
 #include "adminctl/spec/stored.h"
 
-/* Zeroed if the stream is no queue. It borrows from `packed` and `room`. */
-static struct amqp_declared queue_of(const struct backup *backup, struct buf *packed,
-                                     struct buf *room)
+struct amqp_declared routing_queue_of(const struct backup *backup, struct buf *packed,
+                                      struct buf *room)
 {
     struct amqp_declared queue;
     scan_pack(packed, &backup->spec->base);
@@ -31,7 +30,7 @@ static void keep_related(struct backup *backup, struct span exchanges)
 {
     LOCAL_BUF(packed);
     LOCAL_BUF(room);
-    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    struct amqp_declared queue = routing_queue_of(backup, &packed, &room);
     struct amqp_reach *related = amqp_reach_new(exchanges);
     amqp_reach_add_exchange(related, amqp_queue_dead_exchange(&queue));
     amqp_reach_add_queue(related, span_or_empty(backup->spec->bindings));
@@ -43,14 +42,6 @@ static void keep_related(struct backup *backup, struct span exchanges)
     amqp_reach_destroy(&related);
 }
 
-static int take_listed(void *ud, const Railgun__ListItem *item)
-{
-    LOCAL_BUF(packed);
-    scan_pack(&packed, &item->base);
-    pb_append_bytes(ud, LIST_OK__ITEMS, buf_span(&packed));
-    return 0;
-}
-
 int routing_save(struct ctl *ctl, struct backup *backup)
 {
     Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
@@ -59,7 +50,7 @@ int routing_save(struct ctl *ctl, struct backup *backup)
     LOCAL_BUF(listed);
     LOCAL_BUF(packed);
     LOCAL_BUF(room);
-    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    struct amqp_declared queue = routing_queue_of(backup, &packed, &room);
     if (!is_relay && amqp_queue_dead_exchange(&queue).size == 0 &&
         span_or_empty(backup->spec->bindings).size == 0) {
         return 0;
@@ -72,8 +63,8 @@ int routing_save(struct ctl *ctl, struct backup *backup)
             "', and no deny rule for an exchange",
             backup->name);
     }
-    int result = namespaces_walk(ctl, &request, "list the exchanges", take_listed,
-                                 is_relay ? &backup->exchanges : &listed);
+    int result = namespaces_fetch(ctl, &request, "list the exchanges",
+                                  is_relay ? &backup->exchanges : &listed);
     keep_related(backup, buf_span(&listed));
     return result;
 }
@@ -85,7 +76,7 @@ int routing_restore(struct ctl *ctl, const struct backup *backup)
     LOCAL_BUF(packed);
     LOCAL_BUF(room);
     LOCAL_BUF(all);
-    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    struct amqp_declared queue = routing_queue_of(backup, &packed, &room);
     bool needs_relay = backup->spec->queue && amqp_queue_needs_relay(&queue);
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&backup->exchanges)).items) {
         struct stream_spec_view spec = stream_spec_view(item.spec);
@@ -125,7 +116,7 @@ static void rename_in_note(struct backup *backup, const char *stream)
     LOCAL_BUF(room);
     LOCAL_BUF(name);
     LOCAL_BUF(group);
-    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    struct amqp_declared queue = routing_queue_of(backup, &packed, &room);
     amqp_name_decode(&name, span_of(stream), span_of(""));
     queue.name = buf_span(&name);
     amqp_queue_put_group(&group, &queue);

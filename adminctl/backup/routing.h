@@ -3,7 +3,14 @@
 #ifndef ADMINCTL_BACKUP_ROUTING_H
 #define ADMINCTL_BACKUP_ROUTING_H
 
+#include "common/gateways/amqp_queue.h"
+
 #include "adminctl/backup/manifest.h"
+
+/* Return the AMQP queue that the stream of the backup stores; zeroed if the stream is no queue. The
+ * result borrows from `packed` and `room`. */
+struct amqp_declared routing_queue_of(const struct backup *backup, struct buf *packed,
+                                      struct buf *room);
 
 /* Add the exchanges that lead to the stream, and its dead-letter exchange. The relay's stream gets
  * all exchanges. */

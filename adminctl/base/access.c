@@ -8,7 +8,6 @@
 
 #include "common/access/roles.h"
 #include "common/access/users.h"
-#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
@@ -167,11 +166,6 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
 {
     LOCAL_MESSAGE(Railgun__Error, refusal);
     int error = ASK_QUIETLY(ctl, request, NULL, &refusal);
-    if (refusal != NULL && cause_is(CAUSE_UNKNOWN_CHANGE, span_or_empty(refusal->detail))) {
-        return ctl_fail_with(ERR_UNSUPPORTED, "a node has an older version",
-                             "upgrade all nodes, then run `adminctl cluster upgrade`", "cannot %s",
-                             what);
-    }
     if (error == ERR_BAD_CONFIG && refusal != NULL) {
         return ctl_fail_with(error, refusal->detail,
                              "correct the rule, or add --force if you mean it. To end a deny rule "

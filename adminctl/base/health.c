@@ -3,7 +3,9 @@
 
 #include <poll.h>
 
+#include "common/base/hint.h"
 #include "common/bus/presence.h"
+#include "common/wire/mode.h"
 
 #include "adminctl/base/request.h"
 
@@ -82,21 +84,39 @@ const char *health_daemon_name(const struct ctl *ctl, Railgun__DaemonInfo *const
     return is_gateway ? "gateway" : name;
 }
 
+size_t health_count_machines(const Railgun__ClusterOk *answer)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < answer->n_nodes; i++) {
+        const char *machine = or_empty(answer->nodes[i]->machine);
+        size_t first = 0;
+        while (strcmp(or_empty(answer->nodes[first]->machine), machine) != 0) {
+            first++;
+        }
+        count += machine[0] == '\0' || first == i;
+    }
+    return count;
+}
+
+bool health_is_old_level(const Railgun__ClusterOk *answer)
+{
+    return answer->level != 0 && answer->level < CLUSTER_LEVEL_SIX;
+}
+
+void health_tell_old_level(const char *dir, const Railgun__ClusterOk *answer)
+{
+    ctl_note("the data has level %u, so the node serves no clients until it has level %d. Start "
+             "the other nodes with this version. If an older node leads the catalogue, run: %s",
+             (unsigned) answer->level, CLUSTER_LEVEL_SIX,
+             HINT("adminctl --dir '%s' cluster upgrade", dir));
+}
+
 int health_exit_code(const Railgun__ClusterOk *answer)
 {
-    bool is_ok = true;
-    if (answer->health != NULL) {
-        const char *state = or_empty(answer->health->state);
-        return strcmp(state, "ok") == 0          ? HEALTH_EXIT_OK
-               : strcmp(state, "no quorum") == 0 ? HEALTH_EXIT_NO_QUORUM
-                                                 : HEALTH_EXIT_DEGRADED;
-    }
-    for (size_t i = 0; i < answer->n_nodes; i++) {
-        is_ok = is_ok && strcmp(or_empty(answer->nodes[i]->state), "up") == 0;
-    }
-    return answer->no_quorum ? HEALTH_EXIT_NO_QUORUM
-           : is_ok           ? HEALTH_EXIT_OK
-                             : HEALTH_EXIT_DEGRADED;
+    struct span state = span_or_empty(answer->health != NULL ? answer->health->state : NULL);
+    return span_is(state, "ok")          ? HEALTH_EXIT_OK
+           : span_is(state, "no quorum") ? HEALTH_EXIT_NO_QUORUM
+                                         : HEALTH_EXIT_DEGRADED;
 }
 
 const char *health_word(const Railgun__ClusterOk *answer)

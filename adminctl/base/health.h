@@ -1,5 +1,4 @@
-/* health: asks for the state of the cluster and prints it. raftd decides it; nothing is computed
- * here, except for nodes of a release that does not. */
+/* health: asks for the state of the cluster and prints it. Only raftd decides the state. */
 #ifndef ADMINCTL_BASE_HEALTH_H
 #define ADMINCTL_BASE_HEALTH_H
 
@@ -21,6 +20,15 @@ int health_ask_daemons(struct ctl *ctl, const char *what, Railgun__ClusterOk **r
 void health_name_gateway(const struct ctl *ctl, struct buf *text);
 const char *health_daemon_name(const struct ctl *ctl, Railgun__DaemonInfo *const *daemons,
                                size_t count, size_t index);
+
+/* Is the cluster's data below the lowest level at which this version serves clients? A leader of
+ * the catalogue that has this version raises the level by itself. */
+bool health_is_old_level(const Railgun__ClusterOk *answer);
+/* Print that the node in `dir` waits for that level, and the remedy. */
+void health_tell_old_level(const char *dir, const Railgun__ClusterOk *answer);
+
+/* Count the machines of the nodes. A node without a machine's name is its own machine. */
+size_t health_count_machines(const Railgun__ClusterOk *answer);
 
 int health_exit_code(const Railgun__ClusterOk *answer);
 const char *health_word(const Railgun__ClusterOk *answer); /* "ok", "degraded" or "no quorum" */

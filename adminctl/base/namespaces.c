@@ -41,6 +41,20 @@ int namespaces_walk(struct ctl *ctl, const Railgun__List *request, const char *w
     return result;
 }
 
+static int append_item(void *ud, const Railgun__ListItem *item)
+{
+    LOCAL_BUF(packed);
+    scan_pack(&packed, &item->base);
+    pb_append_bytes(ud, LIST_OK__ITEMS, buf_span(&packed));
+    return 0;
+}
+
+int namespaces_fetch(struct ctl *ctl, const Railgun__List *request, const char *what,
+                     struct buf *out)
+{
+    return namespaces_walk(ctl, request, what, append_item, out);
+}
+
 const char *namespaces_what(const struct ctl *ctl, const char *verb, const char *stream,
                             char out[NAMESPACES_WHAT_SIZE])
 {

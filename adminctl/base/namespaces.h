@@ -14,8 +14,8 @@ struct namespaces {
         uint64_t streams;
         bool hides_streams; /* the user's rules hide further ones */
     } * items;              /* sorted by name */
-    size_t count;           /* 0: the node's version cannot list them */
-    bool is_only_own;       /* the user is no operator */
+    size_t count;
+    bool is_only_own; /* the user is no operator */
     size_t capacity;
 };
 
@@ -41,6 +41,10 @@ int namespaces_each_stream(struct ctl *ctl, namespaces_stream_fn *visit, void *u
 typedef int namespaces_item_fn(void *ud, const Railgun__ListItem *item);
 int namespaces_walk(struct ctl *ctl, const Railgun__List *request, const char *what,
                     namespaces_item_fn *visit, void *ud);
+
+/* Append all items of a list to `out`, as one ListOk. */
+int namespaces_fetch(struct ctl *ctl, const Railgun__List *request, const char *what,
+                     struct buf *out);
 
 /* Write "VERB stream 'NAME'" into `out`, with the namespace unless it is the default one. */
 enum { NAMESPACES_WHAT_SIZE = 600 };

@@ -13,9 +13,6 @@ void node_conf_read(const char *dir, const char *daemon, const char *key, struct
 /* The same for a file in the folder `etc`, unless the environment has the key. */
 void node_conf_value(const char *etc, const char *daemon, const char *key, struct buf *out);
 
-/* Does that file have this key or section? */
-bool node_conf_has(const char *etc, const char *daemon, const char *key);
-
 /* The folder whose etc has the node's configuration: DIR, or DIR/shared for a further disk. */
 const char *node_settings_dir(const char *dir, char out[NODE_PATH_MAX]);
 /* Replace a file durably, unless it has this content. Creates its folder. Returns 0 or an error. */

@@ -100,12 +100,7 @@ int node_address(const char *dir, char *ret_address, size_t capacity)
 {
     uint16_t port = 0;
     int result = node_port(dir, &port);
-    if (result < 0 || read_run_file(dir, "address", ret_address, capacity) == 0) {
-        return result;
-    }
-    /* frontds of older versions write no address, only the port */
-    int length = snprintf(ret_address, capacity, "127.0.0.1:%u", port);
-    return length > 0 && (size_t) length < capacity ? 0 : ERR_TOO_LARGE;
+    return result < 0 ? result : read_run_file(dir, "address", ret_address, capacity);
 }
 
 bool node_is_hidden(const char *dir)

@@ -27,11 +27,9 @@ static int send_request(struct ctl *ctl, Railgun__Cluster__Op op,
         return result;
     }
     int error = ASK_QUIETLY(ctl, &request, ret_answer, &refusal);
-    if (error == ERR_BAD_REQUEST || (error == 0 && (*ret_answer)->settings == NULL)) {
+    if (error == 0 && (*ret_answer)->settings == NULL) {
         SCAN_FREE(ret_answer);
-        return ctl_refuse(ERR_UNSUPPORTED,
-                          "cannot %s: the node that leads the catalogue has an older version",
-                          what);
+        error = ERR_PROTOCOL;
     }
     if (refusal != NULL && refusal->detail != NULL &&
         (error == ERR_BAD_CONFIG || error == ERR_UNSUPPORTED)) {
@@ -243,11 +241,6 @@ static int cluster_set(struct ctl *ctl)
                               &answer);
     if (result != 0) {
         return result;
-    }
-    if (settings.has_copy_rate && !answer->settings->has_copy_rate) { /* an older node ignores it */
-        return ctl_refuse(
-            ERR_UNSUPPORTED,
-            "copy_rate needs level 5: upgrade all nodes, and run adminctl cluster upgrade");
     }
     struct output *out = report_object(ctl);
     put_settings(out, ctl, answer->settings);

@@ -1,7 +1,6 @@
 /* cluster, node: the nodes of a cluster, and the tokens with which others join it. */
 #include <inttypes.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +8,6 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
@@ -153,8 +151,7 @@ static int cluster_status(struct ctl *ctl)
     }
     struct output *out = report_object(ctl);
     output_text(out, "state", span_of(health_word(answer)));
-    report_number_if(out, "level", answer->has_level || answer->health == NULL,
-                     answer->has_level ? answer->level : CLUSTER_LEVEL_OLDEST);
+    report_number_if(out, "level", answer->has_level, answer->level);
     put_nodes(out, ctl, "nodes", answer);
     result = health_finish(ctl, &out, answer);
     result = result != 0 ? result : health_exit_code(answer);
@@ -275,8 +272,7 @@ const struct command cluster_commands[] = {
      .summary = "print a token with which other machines join",
      .help = "Print a token with which other machines join this cluster: adminctl up --join TOKEN. "
              "Keep it secret. `ls` lists the valid tokens, `revoke` ends one.\nThe first token "
-             "opens the cluster ports of this node (`adminctl up --cluster-port`), and older "
-             "versions can no longer read its catalogue.",
+             "opens the cluster ports of this node (`adminctl up --cluster-port`).",
      .arguments = {0, 2},
      OPTIONS(cluster_token_specs),
      .run = cluster_token},

@@ -9,8 +9,8 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 
-/* Connect, and get the quota of a namespace, or with NULL all. An older node always sends all.
- * Returns 0 with *ret_answer, or an exit code. */
+/* Connect, and get the quota of a namespace, or with NULL all. Returns 0 with *ret_answer, or an
+ * exit code. */
 static int quota_fetch(struct ctl *ctl, const char *namespace_, Railgun__AccessOk **ret_answer)
 {
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__QUOTAS),

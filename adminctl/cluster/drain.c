@@ -487,16 +487,6 @@ static bool is_electing(const Railgun__Health *health)
     return false;
 }
 
-static size_t count_machines(const Railgun__ClusterOk *status)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < status->n_nodes; i++) {
-        const Railgun__ClusterNodeInfo *node = status->nodes[i];
-        count += node_find(status, node->machine, node->node) == node;
-    }
-    return count;
-}
-
 /* After a node was removed, say what that means for the streams. */
 static void tell_rest(struct ctl *ctl)
 {
@@ -514,7 +504,7 @@ static void tell_rest(struct ctl *ctl)
     if (is_known && answer->n_nodes == 2) {
         ctl_note("two nodes are left: streams with replicas on both cannot be used while either is "
                  "down. Let a third node join: `adminctl cluster token` prints a token for it");
-    } else if (count != 0 && count_machines(answer) == 2) {
+    } else if (count != 0 && health_count_machines(answer) == 2) {
         ctl_note(
             "two machines are left: streams with replicas on both cannot be used while either is "
             "down. Let a third machine join: `adminctl cluster token` prints a token for it");

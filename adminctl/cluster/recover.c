@@ -208,29 +208,15 @@ static void aftermath_compare_store(struct ctl *ctl)
 
 /* --- nodes --- */
 
-static size_t count_machines(const Railgun__ClusterOk *answer)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < answer->n_nodes; i++) {
-        const char *machine = answer->nodes[i]->machine;
-        bool is_first = true;
-        for (size_t k = 0; machine != NULL && is_first && k < i; k++) {
-            is_first = strcmp(machine, or_empty(answer->nodes[k]->machine)) != 0;
-        }
-        count += is_first;
-    }
-    return count;
-}
-
 /* Say how to add nodes, if there are too few to survive the loss of one. */
 static void aftermath_tell_nodes(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (health_ask_once(ctl, NULL, &answer) == 0 && count_machines(answer) < NODES_WANTED) {
+    if (health_ask_once(ctl, NULL, &answer) == 0 && health_count_machines(answer) < NODES_WANTED) {
         ctl_note("with fewer than three %s, the cluster does not survive the loss of one. Add "
                  "nodes: `adminctl cluster token` here, then `adminctl up --join TOKEN` there, "
                  "with an empty folder",
-                 count_machines(answer) < answer->n_nodes ? "machines" : "nodes");
+                 health_count_machines(answer) < answer->n_nodes ? "machines" : "nodes");
     }
 }
 
@@ -259,9 +245,8 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, op)};
     int result = 0;
     int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
-    /* Version 0.1.0 does not know the request. Later ones go to the highest level they know. */
-    if (op == RAILGUN__CLUSTER__OP__UPGRADE &&
-        (error == ERR_BAD_REQUEST || (error == 0 && answer->level < CLUSTER_LEVEL_NEWEST))) {
+    /* A leader raises the level only to the highest that its own version knows. */
+    if (op == RAILGUN__CLUSTER__OP__UPGRADE && error == 0 && answer->level < CLUSTER_LEVEL_NEWEST) {
         return ctl_refuse(ERR_UNSUPPORTED,
                           "cannot %s: the node that leads the catalogue has an older version. "
                           "Install version " RAILGUN_VERSION " on all nodes first",

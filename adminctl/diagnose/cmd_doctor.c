@@ -6,7 +6,6 @@
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
@@ -17,8 +16,6 @@
 #include "adminctl/base/scale.h"
 #include "adminctl/diagnose/doctor.h"
 #include "adminctl/diagnose/doctor_machines.h"
-#include "adminctl/diagnose/downgrade.h"
-#include "adminctl/diagnose/narrowed.h"
 #include "adminctl/node/child.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
@@ -119,9 +116,6 @@ static bool is_found(const struct doctor *doctor, const Railgun__HealthReason *r
 /* The findings borrow their remedies from `status`. */
 static void check_health(struct doctor *doctor, const Railgun__ClusterOk *status, uint64_t own)
 {
-    if (status->health == NULL && health_exit_code(status) != HEALTH_EXIT_OK) {
-        doctor_add(doctor, "cluster", "adminctl cluster status", "%s", health_word(status));
-    }
     for (size_t i = 0; status->health != NULL && i < status->health->n_reasons; i++) {
         const Railgun__HealthReason *reason = status->health->reasons[i];
         LOCAL_BUF(problem);
@@ -215,21 +209,6 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
     }
 }
 
-/* The losses are usually intended, so they do not change the exit code. Before the upgrade they are
- * lines of the report; after it only notes, until the level is raised. */
-static void check_rights(struct ctl *ctl, struct buf *coming)
-{
-    LOCAL_BUF(past);
-    if (!narrowed_find(ctl, narrowed_is_ahead(ctl) ? coming : &past)) {
-        ctl_note("warning: cannot tell which users lose rights with version 0.4.0: run this as the "
-                 "user of the node, while the cluster is up");
-    }
-    for (struct span rest = buf_span(&past); rest.size != 0;) {
-        struct span line = str_take(&rest, '\n');
-        ctl_note("warning: %.*s", (int) line.size, line.data);
-    }
-}
-
 /* --- the machine --- */
 
 static void check_port(struct doctor *doctor, const struct place *place)
@@ -272,28 +251,19 @@ static void check_certificate(struct doctor *doctor, const struct place *place)
 
 /* --- the command --- */
 
-static void put_finding(struct output *out, const char *check, struct span problem,
-                        const char *remedy)
+static int print(const struct ctl *ctl, const struct doctor *doctor)
 {
-    output_object(out, NULL);
-    output_text(out, "check", span_of(check));
-    output_text(out, "problem", problem);
-    output_text(out, "remedy", span_of(remedy));
-    output_end(out);
-}
-
-static int print(const struct ctl *ctl, const struct doctor *doctor, struct span losses)
-{
-    if (doctor->count == 0 && losses.size == 0 && ctl->format == OUTPUT_TABLE) {
+    if (doctor->count == 0 && ctl->format == OUTPUT_TABLE) {
         return output_write(span_of("nothing is wrong\n"));
     }
     struct output *out = report_list(ctl);
     for (unsigned i = 0; i < doctor->count; i++) {
         const struct doctor_finding *finding = &doctor->findings[i];
-        put_finding(out, finding->check, buf_span(&finding->problem), finding->remedy);
-    }
-    while (losses.size != 0) {
-        put_finding(out, "rights", str_take(&losses, '\n'), NARROWED_REMEDY);
+        output_object(out, NULL);
+        output_text(out, "check", span_of(finding->check));
+        output_text(out, "problem", buf_span(&finding->problem));
+        output_text(out, "remedy", span_of(finding->remedy));
+        output_end(out);
     }
     return output_finish(&out);
 }
@@ -352,9 +322,6 @@ static int check_own(struct doctor *doctor, struct ctl *ctl, bool is_further,
     } else {
         check_certificate(doctor, &place);
     }
-    if (*ret_status != NULL && (*ret_status)->level < CLUSTER_LEVEL_QUEUES) {
-        downgrade_warn_of_settings(place.etc);
-    }
     if (!has_finding(doctor, "daemon")) {
         check_failing(doctor, &place);
     }
@@ -404,15 +371,8 @@ static int cmd_doctor(struct ctl *ctl)
     for (unsigned i = 0; i < doctor.count; i++) {
         health_name_gateway(ctl, &doctor.findings[i].problem);
     }
-    LOCAL_BUF(losses);
-    if (status != NULL && status->level < CLUSTER_LEVEL_FIVE) {
-        check_rights(ctl, &losses);
-        if (!narrowed_is_ahead(ctl)) {
-            downgrade_warn(ctl);
-        }
-    }
     int exit_code = doctor.count == 0 ? CTL_OK : CTL_FAILED;
-    result = print(ctl, &doctor, buf_span(&losses));
+    result = print(ctl, &doctor);
     doctor_release(&doctor);
     return result == 0 ? exit_code : CTL_FAILED;
 }
@@ -422,8 +382,6 @@ const struct command doctor_commands[] = {
      .summary = "show what is wrong on this machine, and what to do",
      .help = "Show what is wrong on this machine, and what to do: limits, clock, disks, "
              "permissions, port, daemons, and the health of its cluster. It needs no running node. "
-             "Before an upgrade, it also names the users who will lose rights; after it, the "
-             "streams that would lose records if you went back. "
              "Exit code 0 if nothing is wrong, else 1.\n`adminctl -d DIR doctor` checks the node "
              "in DIR, and those on its other disks. Without -d it is the one in the folder 'run', "
              "or the installed services.",

@@ -7,6 +7,7 @@
 
 #include "common/base/str.h"
 
+#include "adminctl/base/health.h"
 #include "adminctl/base/node_conf.h"
 
 enum {
@@ -60,22 +61,9 @@ static bool share_machine(const Railgun__ClusterNodeInfo *a, const Railgun__Clus
     return a == b || (a->machine != NULL && strcmp(a->machine, or_empty(b->machine)) == 0);
 }
 
-static size_t count_machines(const Railgun__ClusterOk *status)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < status->n_nodes && count <= REPLICAS; i++) {
-        size_t first = 0;
-        while (!share_machine(status->nodes[first], status->nodes[i])) {
-            first++;
-        }
-        count += first == i;
-    }
-    return count;
-}
-
 void doctor_check_room(struct doctor *self, const Railgun__ClusterOk *status)
 {
-    if (count_machines(status) != REPLICAS) {
+    if (health_count_machines(status) != REPLICAS) {
         return; /* there is nothing to rebuild from, or another machine can take the replicas */
     }
     for (size_t i = 0; i < status->n_nodes; i++) {

@@ -324,9 +324,18 @@ static int run(struct stage *self)
     struct member *member = &self->member;
     struct ctl *ctl = member->ctl;
     int result = ctl_connect(ctl);
-    result = result != 0 ? result : check_loop(self);
-    result = result != 0 ? result : check_target(self);
-    result = result != 0 ? result : member_join(member, RG_CONSUME_TRANSACTIONAL);
+    if (result != 0) {
+        return result;
+    }
+    result = check_loop(self);
+    if (result != 0) {
+        return result;
+    }
+    result = check_target(self);
+    if (result != 0) {
+        return result;
+    }
+    result = member_join(member, RG_CONSUME_TRANSACTIONAL);
     if (result != 0) {
         return result;
     }

@@ -37,7 +37,7 @@ static void put_daemon(const struct table *table, uint64_t node, const char *nam
     }
     output_text(out, "daemon", span_of(name));
     output_text(out, "state", span_of(daemon->state != NULL ? daemon->state : "unknown"));
-    if (table->has_nodes && !daemon->has_rss_bytes) { /* it is down, or too old to tell */
+    if (table->has_nodes && !daemon->has_rss_bytes) { /* the daemon is down */
         report_number_if(out, "pid", daemon->pid != 0, daemon->pid);
         report_text(out, "version", daemon->version);
         output_unknown(out, "uptime_ms");

@@ -220,9 +220,14 @@ static int cmd_up(struct ctl *ctl)
 
     ctl->dir = given_dir != NULL ? given_dir : ctl->dir;
     int result = check_options(ctl, &given_options);
-    result = result == 0 ? check_temporary(ctl, &given_options) : result;
-    result = result == 0 && given_disks.has_services ? check_services(ctl) : result;
-    result = result == 0 && !given_disks.has_services ? check_openssl() : result;
+    if (result != 0) {
+        return result;
+    }
+    result = check_temporary(ctl, &given_options);
+    if (result != 0) {
+        return result;
+    }
+    result = given_disks.has_services ? check_services(ctl) : check_openssl();
     if (result != 0) {
         return result;
     }

@@ -186,17 +186,13 @@ int disks_begin(struct disks *self, const char *dir, const char *machine)
     struct scale scale = {0};
     (void) snprintf(self->items[0].path, DISK_PATH_SIZE, "%s", dir);
     const Railgun__ClusterNodeInfo *node = siblings_ask(self, &self->items[0], &status);
-    int result = node != NULL ? siblings_need_level(self, &self->items[0], status) : 0;
-    if (result != 0) {
-        return result;
-    }
     (void) scale_read(dir, &scale, &mistake);
     buf_append_text(&name, node != NULL && node->machine != NULL ? node->machine : scale.machine);
     if (name.size == 0) {
         node_conf_value(self->has_services ? SERVICES_ETC : STR_FORMAT(PATH_MAX, "%s/etc", dir),
                         "raftd", "cluster.machine", &name);
     }
-    result = join_check_machine(buf_text(&name), machine);
+    int result = join_check_machine(buf_text(&name), machine);
     if (result != 0) {
         return result;
     }

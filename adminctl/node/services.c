@@ -83,6 +83,23 @@ static int wait_ready(const struct disks *disks, const struct disk *disk, uint64
     return 0;
 }
 
+/* Let the node of a new disk join and start. Then wait until the node of the disk is ready. */
+static int start_disk(const struct ctl *ctl, struct disks *disks, const struct disk *disk,
+                      uint64_t timeout_ms)
+{
+    if (disk->state.is_joining) {
+        int result = join(ctl, disks, disk, timeout_ms);
+        if (result != 0) {
+            return result;
+        }
+        result = systemctl("start", "railgun.target", "--no-block");
+        if (result != 0) {
+            return result;
+        }
+    }
+    return wait_ready(disks, disk, ctl_now_ms() + timeout_ms);
+}
+
 int services_start(const struct ctl *ctl, struct disks *disks, uint64_t timeout_ms)
 {
     int result = systemctl("daemon-reload", NULL, NULL);
@@ -95,15 +112,7 @@ int services_start(const struct ctl *ctl, struct disks *disks, uint64_t timeout_
         return result;
     }
     for (const struct disk *disk = disks->items; disk < disks->items + disks->count; disk++) {
-        int code = 0;
-        if (disk->state.fault[0] != '\0') {
-            continue;
-        }
-        if (disk->state.is_joining) {
-            code = join(ctl, disks, disk, timeout_ms);
-            code = code == 0 ? systemctl("start", "railgun.target", "--no-block") : code;
-        }
-        code = code == 0 ? wait_ready(disks, disk, ctl_now_ms() + timeout_ms) : code;
+        int code = disk->state.fault[0] == '\0' ? start_disk(ctl, disks, disk, timeout_ms) : 0;
         result = code != 0 ? code : result;
     }
     return result;

@@ -9,7 +9,6 @@
 #include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"
-#include "common/wire/mode.h"
 
 #include "adminctl/base/health.h"
 #include "adminctl/base/node_conf.h"
@@ -23,7 +22,6 @@ enum {
     ALONE_MS = 5000, /* the other nodes begin to start within this time */
     NAMED_MS = 30000,
     TOKEN_MS = 300000,
-    UPGRADE_TRIES = 10,
     JOIN_TRIES = 3,
     WAITING = -1,
 };
@@ -64,33 +62,6 @@ bool siblings_is_ready(const struct disks *disks, const struct disk *disk)
     return is_ready;
 }
 
-int siblings_need_level(const struct disks *disks, const struct disk *disk,
-                        const Railgun__ClusterOk *status)
-{
-    uint32_t level = status->level;
-    bool may_raise =
-        status->n_nodes == 1 && strcmp(or_empty(status->nodes[0]->version), RAILGUN_VERSION) == 0;
-    for (int i = 0; may_raise && level < CLUSTER_LEVEL_FIVE && i < UPGRADE_TRIES; i++) {
-        LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-        Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__UPGRADE)};
-        struct ctl ctl;
-        (void) poll(NULL, 0, i * LOOK_MS); /* a daemon may still be starting */
-        if (connect_to(disks, disk, &ctl) && ASK(&ctl, &request, NULL, &answer) == 0) {
-            level = answer->level;
-            if (!answer->unchanged) {
-                ctl_note("the data now have level %u, which earlier versions cannot read", level);
-            }
-        }
-        rg_close(&ctl.client);
-    }
-    return level >= CLUSTER_LEVEL_FIVE
-               ? 0
-               : ctl_refuse(ERR_UNSUPPORTED,
-                            "several disks need level %d. Restart all nodes with this version, run "
-                            "`adminctl cluster upgrade`, and repeat this command",
-                            CLUSTER_LEVEL_FIVE);
-}
-
 bool siblings_lack_machine(const struct disks *disks)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, status);
@@ -124,12 +95,12 @@ static int ask_host(const struct disks *disks, struct invitation_wait *wait)
                  HINT("adminctl --dir '%s' cluster status", wait->host->path));
         wait->tell_at_ms = UINT64_MAX;
     }
-    if (host == NULL || status->no_quorum) {
-        return WAITING;
+    if (host != NULL && health_is_old_level(status) && ctl_now_ms() >= wait->tell_at_ms) {
+        health_tell_old_level(wait->host->path, status);
+        wait->tell_at_ms = UINT64_MAX;
     }
-    int result = siblings_need_level(disks, wait->host, status);
-    if (result != 0) {
-        return result;
+    if (host == NULL || status->no_quorum || health_is_old_level(status)) {
+        return WAITING;
     }
     /* The token comes first: before it has made one, a single node is not in the catalogue. */
     if (wait->token.size == 0) {

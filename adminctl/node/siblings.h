@@ -12,10 +12,6 @@
 const Railgun__ClusterNodeInfo *siblings_ask(const struct disks *disks, const struct disk *disk,
                                              Railgun__ClusterOk **ret_status);
 bool siblings_is_ready(const struct disks *disks, const struct disk *disk);
-/* Returns 0 if the level allows machines, or an exit code after printing the remedy. Raises the
- * level of a single node, as its other new features do. */
-int siblings_need_level(const struct disks *disks, const struct disk *disk,
-                        const Railgun__ClusterOk *status);
 /* Does the first node run without the machine's name, which a new disk waits for? */
 bool siblings_lack_machine(const struct disks *disks);
 

@@ -211,7 +211,9 @@ static int serve(struct temporary *self)
     LOCAL_BUF(line);
     bool has_input = is_readable(STDIN_FILENO);
     int result = print_addresses(self);
-    result = result == 0 && has_input ? read_input(self, &line) : result;
+    if (result == 0 && has_input) {
+        result = read_input(self, &line);
+    }
     if (result == ENDED) {
         ctl_note("standard input has ended already, so the node ends: give it a pipe that stays "
                  "open");

@@ -69,22 +69,6 @@ Railgun__RepairOk *census_ask_replica(struct census *self, Railgun__Repair__Step
     return answer;
 }
 
-int census_refresh(struct census *self)
-{
-    LOCAL_MESSAGE(Railgun__RepairOk, answer);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    Railgun__Repair request = {
-        MESSAGE(repair),
-        .step = RAILGUN__REPAIR__STEP__IS_LOST, /* each answer of raftd has the revision */
-    };
-    int error = census_ask(self, &request, &answer, &refusal);
-    if (error != 0) {
-        return ask_explain(self->ctl, error, refusal, "ask the catalogue");
-    }
-    self->revision = answer->revision;
-    return 0;
-}
-
 /* --- all streams --- */
 
 static void keep(struct census *self, Railgun__RepairOk *answer)
@@ -200,7 +184,7 @@ uint64_t census_ask_time(struct census *self, uint32_t node, uint64_t log_group,
     return has_report ? answer->replicas[0]->ts_us : 0;
 }
 
-int census_ask_mode(struct census *self)
+int census_refresh(struct census *self)
 {
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
@@ -209,13 +193,12 @@ int census_ask_mode(struct census *self)
         .step = RAILGUN__REPAIR__STEP__IS_LOST, /* each answer of raftd tells of the hold */
     };
     int error = census_ask(self, &request, &answer, &refusal);
-    /* A cluster that does not know repairs was never recovered. */
-    if (error != 0 && error != ERR_UNSUPPORTED && error != ERR_BAD_REQUEST) {
+    if (error != 0) {
         return ask_explain(self->ctl, error, refusal, "ask the catalogue");
     }
-    self->is_on_hold = error == 0 && answer->on_hold;
-    self->is_set_back = error == 0 && answer->set_back;
-    self->revision = error == 0 ? answer->revision : 0;
+    self->is_on_hold = answer->on_hold;
+    self->is_set_back = answer->set_back;
+    self->revision = answer->revision;
     return 0;
 }
 

@@ -49,12 +49,10 @@ Railgun__RepairOk *census_ask_replica(struct census *self, Railgun__Repair__Step
                                       uint32_t node, uint64_t log_group);
 /* The time of a replica's record; 0: not known. If it is removed, *offset moves past it. */
 uint64_t census_ask_time(struct census *self, uint32_t node, uint64_t log_group, uint64_t *offset);
-/* Ask only whether the catalogue is on hold or set back. The revision stays 0 if the cluster knows
- * no repairs. Returns an exit code. */
-int census_ask_mode(struct census *self);
 /* Send CATCH_UP or GIVE_UP, if the catalogue is set back. Returns an exit code. */
 int census_end_set_back(struct census *self, Railgun__Repair__Step step);
-/* Let logds wait for the catalogue's present revision. Returns an exit code. */
+/* Ask only for the catalogue's present revision, for which logds then wait, and whether the
+ * catalogue is on hold or set back. Returns an exit code. */
 int census_refresh(struct census *self);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "adminctl/repair/census.h"
 
-/* So many fit into one command of the catalogue, with any settings and at any level. */
+/* So many fit into one command of the catalogue, with any settings. */
 enum { LOST_GROUPS_AT_ONCE = 32 };
 
 /* Zeroed: there are none. */

@@ -334,13 +334,11 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
         SCAN_FREE(&refusal);
         error = census_ask(census, &request, &answer, &refusal);
     }
-    if (error == 0 && (answer->store == NULL || !answer->store->has_recent_end)) {
-        fail(self, ERR_UNSUPPORTED,
-             "the node of its best replica runs a version that would lose the store's newest "
-             "records",
-             "install this version there, then " AGAIN);
+    if (error == 0 && answer->store == NULL) {
         SCAN_FREE(&answer);
-    } else if (error != 0) {
+        error = ERR_PROTOCOL;
+    }
+    if (error != 0) {
         fail(self, ERR_TIER_UNAVAILABLE,
              refusal != NULL && refusal->detail != NULL ? refusal->detail
                                                         : "the object store does not answer",
@@ -379,8 +377,7 @@ static void send_choice(struct repair *self, struct census *census,
     } else if (error == ERR_DIFFERS) {
         self->state = REPAIR_OUTDATED;
     } else {
-        fail(self, error, refusal != NULL ? refusal->detail : NULL,
-             error == ERR_UNSUPPORTED ? NULL : AGAIN);
+        fail(self, error, refusal != NULL ? refusal->detail : NULL, AGAIN);
     }
 }
 

@@ -1,6 +1,5 @@
 /* plan: see the header. The file becomes one EnsureAll, so the server decides, and changes
- * everything or nothing. Below level 5, the server only checks it, and the objects are then sent
- * one by one. A server of an earlier release also checks them one by one, with MODE_CHECK. */
+ * everything or nothing. */
 #include "adminctl/spec/plan.h"
 
 #include <inttypes.h>
@@ -28,9 +27,8 @@
 struct step {
     /* planned: create, update, unchanged, stale or refused; applied: created or updated */
     const char *action;
-    int error;          /* why this part is refused */
-    const char *detail; /* a literal explanation; NULL: see refusal->detail */
-    uint64_t version;   /* version that was stored before; 0: none */
+    int error;        /* why this part is refused */
+    uint64_t version; /* version that was stored before; 0: none */
     Railgun__EnsureOk *answer;
     Railgun__Error *refusal;
 };
@@ -89,24 +87,6 @@ Railgun__Ensure plan_request(const struct planfile_object *object, bool allow_da
     return request;
 }
 
-static void step_ask(struct ctl *ctl, const struct planfile_object *object, bool dry_run,
-                     bool allow_data_loss, struct step *ret_step)
-{
-    struct step step = {.action = "refused"};
-    Railgun__Ensure request = plan_request(object, allow_data_loss);
-    request.mode = dry_run ? RAILGUN__ENSURE__MODE__MODE_CHECK : request.mode;
-    step.error = ASK_QUIETLY(ctl, &request, &step.answer, &step.refusal);
-    if (step.error == 0) {
-        step_read(&step, !dry_run);
-    } else if (dry_run && (step.error == ERR_NOT_FOUND || step.error == ERR_STREAM_DELETED)) {
-        /* the stream of this group does not exist yet, but the plan creates it first */
-        step.action = "create";
-        step.error = 0;
-        SCAN_FREE(&step.refusal); /* a missing object is no error here */
-    }
-    *ret_step = step;
-}
-
 /* --- printing --- */
 
 static const char *kind_text(Railgun__Kind kind)
@@ -130,9 +110,6 @@ static const char *step_detail(const struct step *step)
 {
     if (step->error == ERR_VERSION_CONFLICT) {
         return "the stored configuration differs: copy it to the file, or give a higher version";
-    }
-    if (step->detail != NULL) {
-        return step->detail;
     }
     return step->refusal != NULL && step->refusal->detail != NULL ? step->refusal->detail : "";
 }
@@ -230,69 +207,6 @@ static bool is_verdict(const struct step *step)
            (step->refusal != NULL && info != NULL && info->class_ == ERR_CLASS_REJECT);
 }
 
-/* --- dead letters: rules that MODE_CHECK cannot check before the streams of the file exist --- */
-
-/* The dead-letter stream that the file gives for a group, or NULL. */
-static const char *dead_letters_of(const struct planfile_object *object)
-{
-    if (object->kind != RAILGUN__KIND__KIND_GROUP) {
-        return NULL;
-    }
-    const Railgun__GroupSpec *spec = (const Railgun__GroupSpec *) object->spec;
-    const char *name = spec->dlq != NULL ? spec->dlq->stream : NULL;
-    return name != NULL && name[0] != '\0' ? name : NULL;
-}
-
-static bool removes_by_key(const struct planfile_object *object)
-{
-    const Railgun__StreamSpec *spec = (const Railgun__StreamSpec *) object->spec;
-    return spec->table || spec->per_key != 0;
-}
-
-/* Does this group conflict with another object in the file, so that the server would refuse it?
- * Returns the reason, or NULL. Of the other groups, only those before this one matter, because they
- * are applied first. */
-static const char *dead_letters_problem(const struct planfile *file, const struct step *steps,
-                                        size_t at)
-{
-    const struct planfile_object *group = &file->objects[at];
-    const char *target = dead_letters_of(group);
-    for (size_t i = 0; target != NULL && i < file->count; i++) {
-        const struct planfile_object *other = &file->objects[i];
-        const char *others = strcmp(steps[i].action, "stale") != 0 ? dead_letters_of(other) : NULL;
-        if (other->kind == RAILGUN__KIND__KIND_STREAM && strcmp(other->name, target) == 0 &&
-            strcmp(steps[i].action, "stale") != 0 && removes_by_key(other)) {
-            return "dlq.stream: the file gives that stream table or per_key";
-        }
-        if (i < at && others != NULL && strcmp(others, group->name) == 0) {
-            return "dlq.stream: groups of a dead-letter stream cannot have dead letters";
-        }
-        if (i < at && others != NULL && strcmp(other->name, target) == 0) {
-            return "dlq.stream: groups of that stream have dead letters, so it cannot be a "
-                   "dead-letter stream";
-        }
-    }
-    return NULL;
-}
-
-/* Check the dead-letter streams of all groups. Returns true if some groups are refused. */
-static bool steps_check_dead_letters(const struct planfile *file, struct step *steps)
-{
-    bool refused = false;
-    for (size_t i = 0; i < file->count; i++) {
-        const char *problem = steps[i].error == 0 && strcmp(steps[i].action, "stale") != 0
-                                  ? dead_letters_problem(file, steps, i)
-                                  : NULL;
-        if (problem != NULL) {
-            steps[i].action = "refused";
-            steps[i].error = ERR_BAD_CONFIG;
-            steps[i].detail = problem;
-            refused = true;
-        }
-    }
-    return refused;
-}
-
 /* --- running the plan --- */
 
 struct run {
@@ -319,41 +233,8 @@ static size_t *order_of(const struct planfile *file)
     return order;
 }
 
-/* These four return 0, CTL_CONFLICT if some objects are refused, or another exit code after
- * printing the error. */
-static int check_one_by_one(const struct run *self)
-{
-    bool is_refused = false;
-    for (size_t i = 0; i < self->file->count; i++) {
-        struct step *step = &self->steps[i];
-        step_ask(self->ctl, &self->file->objects[i], true, self->allow_data_loss, step);
-        if (!is_verdict(step)) {
-            return ask_explain(self->ctl, step->error, step->refusal, "check the plan");
-        }
-        is_refused = is_refused || step->error != 0;
-    }
-    return steps_check_dead_letters(self->file, self->steps) || is_refused ? CTL_CONFLICT : 0;
-}
-
-static int apply_one_by_one(const struct run *self)
-{
-    for (size_t i = 0; i < self->file->count; i++) {
-        const struct planfile_object *object = &self->file->objects[self->order[i]];
-        struct step *step = &self->steps[self->order[i]];
-        step_release(step);
-        step_ask(self->ctl, object, false, self->allow_data_loss, step);
-        if (step->error != 0) {
-            int result = ctl_fail_with(
-                step->error, step_detail(step),
-                "run it again. After `adminctl cluster upgrade`, a file is applied in one step",
-                "only %zu of %zu objects are applied: cannot ensure %s '%s'", i, self->file->count,
-                kind_text(object->kind), object->group != NULL ? object->group : object->name);
-            return result == CTL_CONFLICT ? CTL_FAILED : result; /* that would mean "no change" */
-        }
-    }
-    return 0;
-}
-
+/* Fill in the steps from the answer. Returns 0, CTL_CONFLICT if some objects are refused, or
+ * another exit code after printing the error. */
 static int take_outcomes(const struct run *self, const Railgun__EnsureAllOk *answer, bool dry_run)
 {
     bool is_refused = false;
@@ -382,6 +263,7 @@ static int take_outcomes(const struct run *self, const Railgun__EnsureAllOk *ans
     return is_refused ? CTL_CONFLICT : 0;
 }
 
+/* Send all objects in one EnsureAll. Returns like take_outcomes. */
 static int run_all(const struct run *self, bool dry_run)
 {
     size_t count = self->file->count;
@@ -398,10 +280,6 @@ static int run_all(const struct run *self, bool dry_run)
     int error = ASK_QUIETLY(self->ctl, &request, &answer, &refusal);
     mem_free((void *) request.ensures);
     mem_free(ensures);
-    if (error == ERR_UNKNOWN_FRAME || (error == ERR_UNSUPPORTED && !dry_run)) {
-        int result = error == ERR_UNKNOWN_FRAME ? check_one_by_one(self) : 0;
-        return result != 0 || dry_run ? result : apply_one_by_one(self);
-    }
     if (error != 0 || answer->n_outcomes != count) {
         return ask_explain(self->ctl, error != 0 ? error : ERR_PROTOCOL, refusal,
                            dry_run ? "check the plan" : "apply the plan");

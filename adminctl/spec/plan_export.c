@@ -14,6 +14,7 @@
 #include "common/wire/cut_url.h"
 #include "common/wire/mirror.h"
 
+#include "adminctl/base/health.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/not_found.h"
 #include "adminctl/base/partitions.h"
@@ -307,27 +308,13 @@ static int find_replicated(void *ud, const Railgun__ListItem *item)
     return 0;
 }
 
-static size_t count_machines(const Railgun__ClusterOk *cluster)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < cluster->n_nodes; i++) {
-        const char *machine = or_empty(cluster->nodes[i]->machine);
-        size_t first = 0;
-        while (strcmp(or_empty(cluster->nodes[first]->machine), machine) != 0) {
-            first++;
-        }
-        count += machine[0] == '\0' || first == i;
-    }
-    return count;
-}
-
 /* Only operators learn how many machines there are. Others can tell from their streams. */
 static uint32_t usual_replicas(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
     if (ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->n_nodes != 0) {
-        return count_machines(answer) >= 3 ? 3 : 1;
+        return health_count_machines(answer) >= 3 ? 3 : 1;
     }
     const Railgun__List streams = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                                    WITH(details, true)};

@@ -1,8 +1,7 @@
 /* topics: turns the objects of a plan that stand for a Kafka topic, or for a group in it, into one
  * object for each partition. The streams are those that Kafka's CreateTopics would make.
  *
- * Each partition has a version of its own. That of the first decides for all. The first is changed
- * last, so that a plan which an older cluster has applied in part can be repeated. */
+ * Each partition has a version of its own. That of the first decides for all. */
 #ifndef ADMINCTL_SPEC_TOPICS_H
 #define ADMINCTL_SPEC_TOPICS_H
 

@@ -137,8 +137,6 @@ static void wait_for_store(struct restore_all *self)
  * too. */
 static int note_progress(struct restore_all *self)
 {
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    Railgun__Cluster request = {MESSAGE(cluster), .has_op = 1};
     Railgun__StoreRestored restored = {
         MESSAGE(store_restored),
         .has_cluster = !uuid_is_nil(&self->predecessor),
@@ -146,13 +144,9 @@ static int note_progress(struct restore_all *self)
         WITH(streams, self->has_streams),
         WITH(users, self->has_users),
     };
-    request.op = RAILGUN__CLUSTER__OP__NOTE_RESTORE;
-    request.restored = &restored;
-    int error = ASK_QUIETLY(self->ctl, &request, NULL, &refusal);
-    if (error != 0 && error != ERR_BAD_REQUEST) { /* release 0.1.0 does not know the request */
-        return ask_explain(self->ctl, error, refusal, "note the progress of the restore");
-    }
-    return 0;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__NOTE_RESTORE),
+                                .restored = &restored};
+    return ASK(self->ctl, &request, "note the progress of the restore", NULL);
 }
 
 /* --- what to restore --- */
@@ -251,7 +245,8 @@ static bool has_no_more(const struct restore_all *self, struct ctl *ctl, struct 
     return result == 0 && !has;
 }
 
-/* Does it come from this lost stream? The ID does not tell it if release 0.1.0 has restored it. */
+/* Was the stream of `info` restored from this lost stream? Its ID does not tell that if it was
+ * restored in format 2. */
 static bool is_same(const struct restore_all *self, struct ctl *ctl, struct lost_stream *stream,
                     const Railgun__StreamInfo *info)
 {
@@ -366,16 +361,6 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, struct lost_str
                           "stream '%s' was created during the restore: stop the program that does "
                           "it, delete the stream, and repeat the command",
                           stream->path);
-    }
-    for (size_t i = 0;
-         result == 0 && !relatives_are(id, &backup->stream_id) && i < backup->group_count; i++) {
-        if (backup->groups[i].epoch != 0) {
-            self->doubts++;
-            ctl_note(
-                "stream '%s': the epochs of group '%s' begin again, because the cluster has level "
-                "2. To avoid it, restore to a new cluster",
-                stream->path, backup->groups[i].name);
-        }
     }
     return result == 0 ? lost_records_send(ctl, buf_span(&self->keys), self->live.recents, stream,
                                            id, stream->end, &self->counts)
@@ -617,7 +602,7 @@ static void tell(const struct restore_all *self)
                  live->elsewhere);
     }
     if (live->count != self->existing && live->copies[0]->list == NULL && !live->lacks_copy) {
-        ctl_note("version 0.1.0 has written this store, and has not noted which streams were "
+        ctl_note("this store has format 2, which does not note which streams were "
                  "deleted. Those that could still be undeleted are back: delete them again");
     }
     if (live->count != self->existing) {
@@ -690,6 +675,31 @@ static int show(const struct restore_all *self)
     return output_finish(&out) < 0 || !is_complete(self) ? CTL_FAILED : CTL_OK;
 }
 
+/* Restore the exchanges, streams and users. The catalogue notes the beginning and the end, so that
+ * an interrupted restore can be repeated. */
+static int add_all(struct restore_all *self)
+{
+    bool has_predecessor = !self->wish.is_own || !uuid_is_nil(&self->predecessor);
+    int result = has_predecessor ? note_progress(self) : 0;
+    if (result != 0) {
+        return result;
+    }
+    result = add_exchanges(self);
+    if (result != 0) {
+        return result;
+    }
+    result = each_namespace(self, add_streams);
+    if (result != 0) {
+        return result;
+    }
+    result = add_access(self);
+    if (result != 0 || !has_predecessor || self->live.elsewhere + self->live.unreadable != 0) {
+        return result;
+    }
+    self->has_streams = true;
+    return note_progress(self);
+}
+
 static int run(struct restore_all *self, const char *url)
 {
     int result = use_store(self, url);
@@ -705,17 +715,9 @@ static int run(struct restore_all *self, const char *url)
         }
         return result;
     }
-    bool has_predecessor = !self->wish.is_own || !uuid_is_nil(&self->predecessor);
     message_catch_stop();
     result = self->wish.is_own ? 0 : store_hold_begin(self->ctl);
-    result = result == 0 && has_predecessor ? note_progress(self) : result;
-    result = result == 0 ? add_exchanges(self) : result;
-    result = result == 0 ? each_namespace(self, add_streams) : result;
-    result = result == 0 ? add_access(self) : result;
-    if (result == 0 && has_predecessor && self->live.elsewhere + self->live.unreadable == 0) {
-        self->has_streams = true;
-        result = note_progress(self);
-    }
+    result = result == 0 ? add_all(self) : result;
     return result == 0 ? show(self) : result;
 }
 

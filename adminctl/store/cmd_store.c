@@ -347,17 +347,27 @@ static int check_recent_changes(struct ctl *ctl, const struct lost_copy *copy)
     return result;
 }
 
-/* Read the copy of the catalogue and the newest state of each stream with these master keys, and
- * the objects with recent changes. It needs the role root. Returns 0, or an exit code after
- * printing the error. `remedy` is for a key that does not fit. */
+/* Check that the master keys open all that a restore would read. `copy` gets the catalogue's copy. */
+static int check_all(struct ctl *ctl, struct span masters, struct lost_copy *copy,
+                     const char *remedy)
+{
+    bool waits = false;
+    int result = read_catalogue(ctl, masters, copy, &waits);
+    if (result != 0) {
+        return result;
+    }
+    result = check_catalogue(copy, waits, remedy);
+    if (result != 0) {
+        return result;
+    }
+    result = check_streams(ctl, masters, copy, remedy);
+    return result != 0 ? result : check_recent_changes(ctl, copy);
+}
+
 static int key_check_run(struct ctl *ctl, struct span masters, const char *remedy)
 {
     struct lost_copy copy = {0};
-    bool waits = false;
-    int result = read_catalogue(ctl, masters, &copy, &waits);
-    result = result == 0 ? check_catalogue(&copy, waits, remedy) : result;
-    result = result == 0 ? check_streams(ctl, masters, &copy, remedy) : result;
-    result = result == 0 ? check_recent_changes(ctl, &copy) : result;
+    int result = check_all(ctl, masters, &copy, remedy);
     lost_copy_release(&copy);
     return result;
 }

@@ -171,8 +171,8 @@ static int read_name(struct ctl *ctl, struct span masters, const char *name,
     return result;
 }
 
-/* The first name is written first, and release 0.1.0 writes only that one. So if it may be readable
- * later, the second one does not replace it. */
+/* The copy under the first name is written first, and format 2 has no other. So if that copy may
+ * be readable later, the second copy does not replace it. */
 static bool is_second_better(const struct lost_copy *first, const struct lost_copy *second)
 {
     if (first->error == ERR_NOT_FOUND || first->error == ERR_CORRUPT) {

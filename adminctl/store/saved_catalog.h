@@ -14,7 +14,7 @@
 struct ctl;
 struct hash;
 
-/* A stream. Release 0.1.0 copies only names, locks and versions, and only if there are some. */
+/* A stream. Format 2 has only names, locks and versions, and only if there are some. */
 struct lost_entry {
     char *path; /* with the namespace */
     struct uuid id;
@@ -34,7 +34,7 @@ struct lost_copy {
     struct buf content;
     uint64_t revision;
     struct cluster_mode mode;
-    Railgun__StoreCopy *list; /* NULL: it does not list all streams, because 0.1.0 has written it */
+    Railgun__StoreCopy *list; /* NULL: the copy has format 2, which does not list all streams */
     struct span users;        /* a UserTable */
     struct lost_entry *entries;
     size_t count;

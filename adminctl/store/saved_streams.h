@@ -47,7 +47,7 @@ struct lost_stream {
     uint64_t time_us;     /* when the state was saved; 0: the store has none */
     bool is_older;        /* its newest state is damaged, so this is the one before it */
     bool is_forked;       /* a state that was saved later lacks changes that this one has */
-    struct uuid cluster;  /* that has saved it; nil: it is of release 0.1.0 */
+    struct uuid cluster;  /* that has saved it; nil: the state has format 2 */
     uint64_t log_group;   /* in that cluster */
     struct backup backup; /* next_offset: the store has the records below it */
     uint64_t *group_ids;  /* of the groups in the state */

@@ -8,7 +8,6 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/base/health.h"
 #include "adminctl/base/request.h"
 
 /* Make a change, unless it was made before. */
@@ -126,29 +125,11 @@ static int add_quotas(struct ctl *ctl, const struct users *users, uint64_t *made
     return result;
 }
 
-/* An older node would leave out what it does not know, even an ACL that denies. */
-static int check_level(struct ctl *ctl, const struct users *users)
-{
-    LOCAL_MESSAGE(Railgun__ClusterOk, cluster);
-    bool needs_level_5 = false;
-    for (size_t i = 0; i < users_count(users); i++) {
-        const Railgun__User *user = users_at(users, i);
-        needs_level_5 |=
-            user->n_bindings + user->n_acls != 0 || (user->current_rules && user->n_rules != 0);
-    }
-    int result = needs_level_5 ? health_ask_once(ctl, "ask for the level", &cluster) : 0;
-    return cluster == NULL || cluster->level >= CLUSTER_LEVEL_FIVE
-               ? result
-               : ctl_fail_with(ERR_UNSUPPORTED, "they need level 5",
-                               "run `adminctl cluster upgrade`, then this command again",
-                               "cannot restore the users");
-}
-
 int lost_access_users(struct ctl *ctl, struct span table, struct lost_access *made)
 {
     struct users *users = users_new();
     int result = users_set(users, table) == 0
-                     ? check_level(ctl, users)
+                     ? 0
                      : ctl_refuse(ERR_BAD_FORMAT, "the copy of the users is damaged");
     for (size_t i = 0; result == 0 && i < users_count(users); i++) {
         result = add_user(ctl, users_at(users, i), UINT64_MAX, &made->users);

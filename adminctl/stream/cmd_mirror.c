@@ -127,15 +127,6 @@ static int mirror_ensure(struct ctl *ctl)
     Railgun__Ensure request = {MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                                .name = mirror_stream(ctl), .stream = &spec,
                                WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY)};
-    Railgun__Copy probe = {MESSAGE(copy)}; /* an older server would create an ordinary stream */
-    if (ASK_QUIETLY(ctl, &probe, NULL, NULL) == ERR_UNKNOWN_FRAME) {
-        return ctl_refuse(ERR_UNSUPPORTED, "this server knows no mirrors: upgrade it");
-    }
-    Railgun__EnsureAll newer = {MESSAGE(ensure_all), WITH(dry_run, true)};
-    if ((exclude.size != 0 || given_dry_run) &&
-        ASK_QUIETLY(ctl, &newer, NULL, NULL) == ERR_UNKNOWN_FRAME) {
-        return ctl_refuse(ERR_UNSUPPORTED, "--exclude and --dry-run need a newer server");
-    }
     if (given.secret == NULL && !given_dry_run && has_lost_secret(ctl)) {
         given.secret = borrowed("");
     }

@@ -50,19 +50,6 @@ static int describe(struct ctl *ctl, Railgun__DescribeOk **ret_answer)
     return result;
 }
 
-/* An older server would take a push for an ordinary group. Returns 0 or an exit code. */
-static int check_server(struct ctl *ctl, const char *what)
-{
-    LOCAL_MESSAGE(Railgun__ListOk, answer);
-    Railgun__List request = {MESSAGE(list), WITH(pushes, true),
-                             WITH(kind, RAILGUN__KIND__KIND_GROUP), WITH(limit, 1)};
-    int result = ASK(ctl, &request, what, &answer);
-    if (result == 0 && !answer->pushes) {
-        result = ctl_refuse(ERR_UNSUPPORTED, "this server knows no pushes: upgrade it");
-    }
-    return result;
-}
-
 static bool has_shown_secret;
 
 /* `secret` may be NULL. */
@@ -226,7 +213,7 @@ static int ensure_one(struct ctl *ctl)
         setting_put(spec, "push.headers", new_headers, &problem) != 0) {
         result = ctl_usage("--headers-file: not valid");
     }
-    result = result != 0 ? result : check_server(ctl, ctl->what);
+    result = result != 0 ? result : ctl_connect(ctl);
     if (result == 0 && (given_secret_file != NULL || given_headers_file != NULL)) {
         raise_version_of_copy(ctl, &request);
     }
@@ -337,8 +324,7 @@ static int push_ls(struct ctl *ctl)
     };
     listing_set_form(
         ctl, "stream partition push state lag:n oldest oldest=lag_ms dead:n url last_error:?");
-    int result = check_server(ctl, "list pushes");
-    return result != 0 ? result : ask_list(ctl, &request, "list pushes", put_item);
+    return ask_list(ctl, &request, "list pushes", put_item);
 }
 
 static void remedy_append(struct buf *out, const Railgun__GroupInfo *info)

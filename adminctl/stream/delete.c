@@ -149,7 +149,7 @@ static int shred_begin(struct ctl *ctl, char *name, const char *what, struct shr
     }
     const Railgun__StreamInfo *info = answer->stream;
     (void) uuid_from_bytes(bytes_of(info->stream_id), &ret_shred->stream); /* the server sends it */
-    /* Streams that release 0.1.0 has restored are no relatives. */
+    /* The ID of a stream that was restored in format 2 does not show its origin. */
     for (size_t i = 0; i < info->n_restored_from; i++) {
         if (uuid_from_bytes(bytes_of(info->restored_from[i]), &id) == 0) {
             add(ret_shred, &id);
@@ -280,23 +280,6 @@ static const struct option_spec stream_undelete_specs[] = {
     {"id", 0, OPTION_TEXT, &given_id, "ID",
      "which one, if several with that name were deleted (see `stream ls --deleted`)"}};
 
-/* An earlier release ignores the new name. Returns 0 or an exit code. */
-static int check_new_name(struct ctl *ctl, const Railgun__UndeleteOk *answer, const char *as)
-{
-    LOCAL_MESSAGE(Railgun__DescribeOk, found);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                                 .name = borrowed(as)};
-    int error = ASK_QUIETLY(ctl, &request, &found, &refusal);
-    if (error == ERR_NOT_FOUND || (error == 0 && !span_equal(bytes_of(found->stream->stream_id),
-                                                             bytes_of(answer->stream_id)))) {
-        return ctl_refuse(ERR_UNSUPPORTED,
-                          "the server is too old for --as: the stream is back as '%s'",
-                          ctl->arguments[0]);
-    }
-    return error != 0 ? ask_explain(ctl, error, refusal, "describe the undeleted stream") : 0;
-}
-
 static int undelete_one(struct ctl *ctl)
 {
     struct uuid id = {{0}};
@@ -314,7 +297,6 @@ static int undelete_one(struct ctl *ctl)
                                  .new_name = borrowed(as), .has_stream_id = has_id,
                                  .stream_id = {sizeof(id.bytes), id.bytes}};
     int result = ASK(ctl, &request, ctl->what, &answer);
-    result = result == 0 && given_as != NULL ? check_new_name(ctl, answer, as) : result;
     if (result != 0) {
         return result;
     }

@@ -157,7 +157,7 @@ static int visit_group(void *ud, const Railgun__ListItem *item)
     if (!item->has_lag) {
         result = ctl_refuse(ERR_NO_QUORUM, "group '%s' is left out: stream '%s' is unavailable",
                             group, item->name);
-    } else if (item->dead != 0 || !item->has_dead || wanted != NULL) {
+    } else if (item->dead != 0 || wanted != NULL) {
         result = list_group(self, item->name, group);
     }
     self->exit_code = self->exit_code != 0 ? self->exit_code : result;

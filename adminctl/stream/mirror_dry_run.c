@@ -150,10 +150,18 @@ static int try_all(struct trial *self)
     Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM, WITH(counts, true)};
     size_t count = 0;
     int result = try_ensures(self);
-    result = result != 0 ? result
-                         : namespaces_walk(self->ctl, &list, self->ctl->what, take_stream, self);
-    result = result != 0 ? result : ask_copier(self->ctl, self->mirror, &found);
-    VIEW_EACH (remark, remark, remarks_view(result == 0 ? buf_span(&found) : span_of("")).items) {
+    if (result != 0) {
+        return result;
+    }
+    result = namespaces_walk(self->ctl, &list, self->ctl->what, take_stream, self);
+    if (result != 0) {
+        return result;
+    }
+    result = ask_copier(self->ctl, self->mirror, &found);
+    if (result != 0) {
+        return result;
+    }
+    VIEW_EACH (remark, remark, remarks_view(buf_span(&found)).items) {
         unmatched_add(&names, remark.stream);
         if (!REMARK_IS(remark, PLANNED)) {
             mirror_remarks_add(&self->remarks, remark.kind, remark.stream, remark.text);
@@ -163,13 +171,15 @@ static int try_all(struct trial *self)
                    WITH_MESSAGE(ensures, ensure, .kind = RAILGUN__KIND__KIND_STREAM,
                                 .as_stored = true, .name = remark.stream, .stream = remark.spec,
                                 .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY));
-        result = result == 0 && ++count % ENSURES_MAX == 0 ? try_ensures(self) : result;
+        result = ++count % ENSURES_MAX == 0 ? try_ensures(self) : 0;
+        if (result != 0) {
+            return result;
+        }
     }
-    if (result == 0) { /* such a stream may come later */
-        (void) unmatched_warn(span_or_empty(self->mirror->stream->mirror->streams),
-                              buf_span(&names), "stream");
-    }
-    return result != 0 ? result : try_ensures(self);
+    /* only a warning, because such a stream may come later */
+    (void) unmatched_warn(span_or_empty(self->mirror->stream->mirror->streams), buf_span(&names),
+                          "stream");
+    return try_ensures(self);
 }
 
 int mirror_dry_run(struct ctl *ctl, const Railgun__Ensure *request)

@@ -159,6 +159,34 @@ static void warn_of_savepoints(struct ctl *ctl, struct span warning)
     }
 }
 
+/* Promote the chosen copies, wait until they are open, and print the result. */
+static int open_copies(struct ctl *ctl, struct survey *survey, bool accepts_loss)
+{
+    const char *remedy =
+        "Other streams may be open. See `adminctl cluster status`, and run this again.";
+    ctl_note_if_stopped("interrupted: some copies may be open already. Do not undo the freeze at "
+                        "the source: run this again");
+    int result = parallel_each(ctl, buf_span(&survey->copies), promote_copy, NULL);
+    if (result != 0) {
+        return result;
+    }
+    result = survey_wait(ctl, survey, check_open, remedy);
+    if (result != 0) {
+        return result;
+    }
+    warn_of_savepoints(ctl, buf_span(&survey->warning));
+    if (survey->lacks_source) {
+        ctl_note("these streams were promoted earlier. The source could not be asked for news");
+    }
+    if (accepts_loss) {
+        ctl_note("promoted. The source's records from lost_from on are not here");
+        return 0;
+    }
+    /* For a moment, the copier may report a stream that was just promoted as missing. */
+    buf_reset(&survey->remarks);
+    return mirror_show_copies(survey, "fork");
+}
+
 int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
 {
     const char *matchers = ctl->arguments[1] != NULL ? ctl->arguments[1] : "#";
@@ -188,24 +216,9 @@ int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
     bool shows_loss = survey.copies.size != 0 && (result != 0 || accepts_loss);
     int shown = shows_loss ? mirror_show_copies(&survey, "lost_from") : 0;
     shown = shown != 0 ? shown : survey_show_remarks(NULL, &survey, shows_loss);
-    result = result != 0 ? result : shown;
-    result = result != 0 ? result : check_matchers(&survey, span_of(matchers));
-    ctl_note_if_stopped("interrupted: some copies may be open already. Do not undo the freeze at "
-                        "the source: run this again");
-    result =
-        result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), promote_copy, NULL);
-    remedy = "Other streams may be open. See `adminctl cluster status`, and run this again.";
-    result = result != 0 ? result : survey_wait(ctl, &survey, check_open, remedy);
-    if (result == 0) {
-        warn_of_savepoints(ctl, buf_span(&survey.warning));
+    if (result != 0 || shown != 0) {
+        return result != 0 ? result : shown;
     }
-    if (result == 0 && survey.lacks_source) {
-        ctl_note("these streams were promoted earlier. The source could not be asked for news");
-    }
-    if (result == 0 && accepts_loss) {
-        ctl_note("promoted. The source's records from lost_from on are not here");
-    }
-    /* For a moment, the copier may report a stream that was just promoted as missing. */
-    buf_reset(&survey.remarks);
-    return result != 0 || accepts_loss ? result : mirror_show_copies(&survey, "fork");
+    result = check_matchers(&survey, span_of(matchers));
+    return result != 0 ? result : open_copies(ctl, &survey, accepts_loss);
 }

@@ -164,8 +164,7 @@ static void ask_for_news(struct survey *self)
 {
     struct list_item_view item = list_item_view(buf_span(&self->mirror));
     Railgun__Copy request = {MESSAGE(copy), .stream = mirror_stream(self->ctl), WITH(asks, true)};
-    bool takes_it = copy_info_view(item.copy).has_remarks_sum; /* 0.3.0 would see a report in it */
-    int result = takes_it ? ASK_QUIETLY(self->ctl, &request, NULL, NULL) : ERR_AGAIN;
+    int result = ASK_QUIETLY(self->ctl, &request, NULL, NULL);
     if (result == 0 || result == ERR_DENIED) {
         self->asked_ms = ctl_now_ms();
         forget_first_look(self, &item);
@@ -268,8 +267,6 @@ void survey_check_listed(struct survey *self, struct buf *why)
                                   survey_is_fresh(self, &item, report.agreed_us));
     bool is_silent = report.now_us > report.state_us + UINT64_C(1000) * COPIER_RETRY_MS;
     bool is_of_stream = mirror_problem_is_of_stream(report.problem);
-    /* Release 0.3.0 does not say which streams are missing. */
-    is_listed |= has_come && is_of_stream && report.agreed_us == 0 && !self->has_wildcards;
     if (report.problem.size != 0 && !is_listed && (!is_of_stream || report.agreed_us == 0)) {
         buf_set(why, report.problem);
     } else if (!survey_blame_missing(self, why) && (why->size == 0 ? !is_listed : is_silent)) {

@@ -69,18 +69,28 @@ static bool check_verified(struct survey *self, struct buf *why)
            (report.lag_ms <= MIRROR_SILENCE_MS || ctl_now_ms() < self->retried_ms);
 }
 
+/* Let the copiers compare each copy with its source, and wait for the end. */
+static int verify_copies(struct ctl *ctl, struct survey *survey)
+{
+    int result = survey_look(ctl, survey);
+    if (result != 0) {
+        return result;
+    }
+    result = parallel_each(ctl, buf_span(&survey->copies), start_verifying, NULL);
+    if (result != 0) {
+        return result;
+    }
+    survey->timeout_ms = UINT64_MAX;
+    survey->retried_ms = ctl_now_ms() + COPIER_RETRY_MS;
+    return survey_wait(ctl, survey, check_verified,
+                       "`adminctl mirror info` shows the state of each copy.");
+}
+
 int mirror_verify(struct ctl *ctl)
 {
     LOCAL_SURVEY(survey);
-    survey.has_wildcards = survey.skips_orphans = true;
-    int result = survey_look(ctl, &survey);
-    result =
-        result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), start_verifying, NULL);
-    survey.timeout_ms = UINT64_MAX;
-    survey.retried_ms = ctl_now_ms() + COPIER_RETRY_MS;
-    result = result != 0 ? result
-                         : survey_wait(ctl, &survey, check_verified,
-                                       "`adminctl mirror info` shows the state of each copy.");
+    survey.skips_orphans = true;
+    int result = verify_copies(ctl, &survey);
     int shown = survey_show_remarks(NULL, &survey, false);
     size_t count = 0;
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&survey.copies)).items) {

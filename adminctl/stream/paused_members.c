@@ -8,7 +8,6 @@
 #include "common/gateways/kafka_definitions.h"
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_topic.h"
-#include "common/wire/mode.h"
 
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
@@ -38,14 +37,6 @@ static bool is_held(const struct ctl *ctl, const char *stream, const Railgun__De
     return false;
 }
 
-/* False also if the user may not ask. */
-static bool needs_upgrade(struct ctl *ctl)
-{
-    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
-    return ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->level < CLUSTER_LEVEL_FIVE;
-}
-
 static int wait_for(struct ctl *ctl, const char *stream, uint64_t until_ms)
 {
     for (unsigned looks = 0;; looks++) {
@@ -53,10 +44,6 @@ static int wait_for(struct ctl *ctl, const char *stream, uint64_t until_ms)
         int result = stored_find(ctl, stream, ctl->arguments[1], &answer);
         if (result != 0 || !is_held(ctl, stream, answer)) {
             return result;
-        }
-        if (looks == 0 && needs_upgrade(ctl)) {
-            return ctl_refuse(ERR_UNSUPPORTED, "the group's Kafka members go on: to stop them, the "
-                                               "cluster needs `adminctl cluster upgrade`");
         }
         if (ctl_now_ms() >= until_ms) {
             return ctl_refuse(ERR_TIMEOUT, "the group is paused, but some Kafka members have not "

@@ -128,7 +128,6 @@ static void put_remarks(struct output *out, const Railgun__StreamInfo *info)
         if (info->deleted_keys != 0) {
             buf_printf(&text, " (and %s deleted)", COUNT_TEXT(info->deleted_keys));
         }
-        buf_append_text(&text, info->has_deleted_keys ? "" : " (with deleted ones)");
         output_text(out, "keys", buf_span(&text));
     }
     if (info->copy != NULL && info->copy->has_lag_ms && !info->copy->has_fork) {

@@ -68,7 +68,7 @@ int topic_members_find(struct topic_members *self, struct ctl *ctl, struct topic
     const struct topic_stream *first = NULL;
     int result = partitions_walk(ctl, chosen->topic, PARTITIONS_LIVING, on_stream, &all);
     if (all.first_count != 0) {
-        all.items[0].count = (uint32_t) max_u64(chosen->count, 1); /* also from an older server */
+        all.items[0].count = (uint32_t) max_u64(chosen->count, 1);
     }
     if (result == 0 && wish.with_deleted) {
         result = partitions_walk(ctl, chosen->topic, PARTITIONS_DELETED, on_stream, &all);

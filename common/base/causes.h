@@ -18,7 +18,6 @@
 #define PHRASE_FULL_OF_BYTES     "max_bytes"
 #define PHRASE_OF_OUTPUT         "output to '"
 #define PHRASE_OF_RECORD         " of the batch: "
-#define PHRASE_UNKNOWN_CHANGE    "op: this is no change"
 #define PHRASE_FOREIGN_ORIGIN    "may not call"
 
 /* queues */
@@ -58,7 +57,6 @@ enum cause {
     CAUSE_FULL_OF_BYTES,
     CAUSE_OF_OUTPUT,
     CAUSE_OF_RECORD,
-    CAUSE_UNKNOWN_CHANGE,
     CAUSE_FOREIGN_ORIGIN,
     CAUSE_HAS_CONSUMERS,
     CAUSE_HAS_MEMBERS,

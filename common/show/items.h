@@ -1,5 +1,5 @@
-/* items: how adminctl and HTTP show the items of a list of streams or groups. What an older server
- * does not say is shown as unknown. */
+/* items: how adminctl and HTTP show the items of a list of streams or groups. What an item
+ * lacks, as when its stream has no leader, is shown as unknown. */
 #ifndef COMMON_SHOW_ITEMS_H
 #define COMMON_SHOW_ITEMS_H
 

@@ -2,6 +2,7 @@
 #include "common/show/output_merge.h"
 
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/show/output_tree.h"
 
 enum { MEMBERS_MAX = 128 };
@@ -69,16 +70,6 @@ static void copy_row(struct output *out, const struct node *row, uint32_t partit
     output_end(out);
 }
 
-static bool has_word(const char *words, const char *word)
-{
-    for (struct span rest = span_or_empty(words); rest.size != 0;) {
-        if (span_is(str_take(&rest, ' '), word)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Returns the number of members. */
 static size_t gather(const struct output_merge *self, struct merged members[MEMBERS_MAX])
 {
@@ -98,7 +89,7 @@ static size_t gather(const struct output_merge *self, struct merged members[MEMB
                     (struct merged){.first = node,
                                     .is_topic = strcmp(node->name, "stream") == 0,
                                     .is_id = i == 0 && strcmp(node->name, "stream_id") == 0,
-                                    .is_sum = has_word(self->sums, node->name)};
+                                    .is_sum = text_is_among(span_of(node->name), self->sums)};
             }
             struct merged *member = &members[at];
             member->is_sum = member->is_sum && str_to_u64(buf_span(&node->text), &value) == 0;

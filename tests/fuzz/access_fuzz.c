@@ -3,7 +3,6 @@
  * is tested, then its bytes. */
 #include "common/access/reserved.h"
 #include "common/access/rules_advice.h"
-#include "common/access/rules_upgrade.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
 #include "common/access/users.h"
@@ -95,7 +94,6 @@ static void fuzz_rule(struct span text)
         }
         mem_free(texts[i]);
     }
-    (void) rules_newly_deny_partitions(rules);
     reserved_destroy(&reserved);
     rules_destroy(&rules);
 }

@@ -52,7 +52,7 @@ def test_a_pipe_ends_at_a_fenced_target(node: Node) -> None:
 def test_a_change_of_a_later_version_is_refused(node: Node) -> None:
     root = Link(node, token_of(node, "boss", "--role=root"))
     error = decode("Error", root.ask("access", {"op": 99, "user": "boss"})["error"])
-    assert error["detail"] == b"op: this is no change", ("CAUSE_UNKNOWN_CHANGE", error)
+    assert error["detail"] == b"op: this is no change", error
 
 
 def test_jetstream_chooses_its_errors(node: Node) -> None:
