@@ -34,8 +34,8 @@ enum {
     BUS_LINKS_MAX = 4096,
     BUS_READ_MAX = 64,     /* messages read per socket and turn */
     BUS_INLINE_MAX = 4096, /* bodies up to this size are copied after the meta */
-    /* Between nodes, a large body is sent in frames of this size, because earlier releases end a
-     * connection on which no whole frame arrives for two seconds. */
+    /* Between nodes, a large body is sent in frames of this size, because a socket limits the size
+     * of a frame, and a whole catalogue can be larger. */
     BUS_PIECE_BYTES = 64 << 10,
     /* One system call sends this much to another node. With ZeroMQ's 8 KiB, a piece takes two. */
     BUS_WRITE_BYTES = 256 << 10,

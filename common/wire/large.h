@@ -1,5 +1,4 @@
-/* large: the limits of a batch that Kafka would store, and of restored records. They apply from
- * level 4 on, because the frames of earlier releases cannot carry such records to clients. */
+/* large: the limits of a batch that Kafka would store, and of restored records. */
 #ifndef COMMON_WIRE_LARGE_H
 #define COMMON_WIRE_LARGE_H
 

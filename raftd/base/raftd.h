@@ -38,7 +38,7 @@ struct watch *raftd_watch(struct raftd *self);
 /* Answer a request. Returns false if the sender is gone. */
 bool raftd_reply(struct raftd *self, uint64_t ticket, Railgun__BusType type, struct span meta);
 
-/* Is a command for this key (of a stream, exchange or endpoint) proposed and not applied yet? If
+/* Is a command for this key (of a stream or exchange) proposed and not applied yet? If
  * so, propose each further request for this key, too: the answer depends on that command. */
 bool raftd_is_pending(const struct raftd *self, struct span key);
 

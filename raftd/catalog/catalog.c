@@ -21,7 +21,6 @@ struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
     self->groups = hash_new();
     self->groups_by_id = hash64_new();
     self->exchanges = hash_new();
-    self->endpoints = hash_new();
     self->index = index_new();
     self->rosters.by_key = hash_new();
     self->users = users_new();
@@ -54,11 +53,6 @@ void catalog_destroy(struct catalog **self)
         struct catalog_exchange *exchange = (struct catalog_exchange *) object;
         catalog_exchange_destroy(&exchange);
     }
-    HASH_EACH (void, object, catalog->endpoints) {
-        struct catalog_endpoint *endpoint = (struct catalog_endpoint *) object;
-        catalog_endpoint_destroy(&endpoint);
-    }
-    hash_destroy(&catalog->endpoints);
     hash_destroy(&catalog->exchanges);
     hash64_destroy(&catalog->groups_by_id);
     hash_destroy(&catalog->groups);
@@ -128,11 +122,6 @@ const struct catalog_exchange *catalog_find_exchange(const struct catalog *self,
     return (const struct catalog_exchange *) hash_get(self->exchanges, key);
 }
 
-const struct catalog_endpoint *catalog_find_endpoint(const struct catalog *self, struct span key)
-{
-    return (const struct catalog_endpoint *) hash_get(self->endpoints, key);
-}
-
 const struct catalog_stream *catalog_next_stream(const struct catalog *self, size_t *cursor)
 {
     return (const struct catalog_stream *) hash64_next(self->streams_by_group, cursor);
@@ -146,11 +135,6 @@ const struct catalog_group *catalog_next_group(const struct catalog *self, size_
 const struct catalog_exchange *catalog_next_exchange(const struct catalog *self, size_t *cursor)
 {
     return (const struct catalog_exchange *) hash_next(self->exchanges, cursor);
-}
-
-const struct catalog_endpoint *catalog_next_endpoint(const struct catalog *self, size_t *cursor)
-{
-    return (const struct catalog_endpoint *) hash_next(self->endpoints, cursor);
 }
 
 struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span namespace_,
@@ -538,46 +522,6 @@ int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *co
     return 0;
 }
 
-int catalog_put_endpoint(struct catalog *self, const Railgun__CatalogEndpoint *message,
-                         const struct catalog_endpoint **ret_endpoint)
-{
-    if (!message->has_node || message->daemon == NULL || message->endpoint == NULL) {
-        return ERR_BAD_FORMAT;
-    }
-    LOCAL_BUF(key);
-    catalog_endpoint_key(&key, message->node, message->daemon);
-    struct catalog_endpoint *endpoint =
-        (struct catalog_endpoint *) hash_get(self->endpoints, buf_span(&key));
-    if (endpoint == NULL && hash_count(self->endpoints) >= CATALOG_ENDPOINTS_MAX) {
-        return ERR_QUOTA;
-    }
-    if (endpoint == NULL) {
-        endpoint = catalog_endpoint_new(message->node, message->daemon, message->endpoint);
-        (void) hash_put(self->endpoints, span_of(endpoint->key), endpoint); /* the key is new */
-    } else {
-        mem_free(endpoint->endpoint);
-        endpoint->endpoint = mem_strdup(message->endpoint);
-    }
-    *ret_endpoint = endpoint;
-    return 0;
-}
-
-static int catalog_apply_endpoint(struct catalog *self, const Railgun__CatalogEndpoint *message,
-                                  int *ret_error)
-{
-    const struct catalog_endpoint *endpoint;
-    int error = catalog_put_endpoint(self, message, &endpoint);
-    if (error == ERR_BAD_FORMAT) {
-        return error;
-    }
-    *ret_error = error;
-    if (error == 0) {
-        catalog_tell(self,
-                     &(struct catalog_change){.kind = CATALOG_ENDPOINT_PUT, .endpoint = endpoint});
-    }
-    return 0;
-}
-
 /* --- numbers that a restored backup lacks --- */
 
 uint64_t catalog_next_group_id(const struct catalog *self)
@@ -643,11 +587,10 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
                                  struct catalog_outcome *outcome)
 {
     int parts = (command->bootstrap != NULL) + (command->ensure != NULL) +
-                (command->delete_ != NULL) + (command->endpoint != NULL) +
-                (command->undelete != NULL) + (command->reap != NULL) + (command->lock != NULL) +
-                (command->lost != NULL) + (command->cluster != NULL) + (command->access != NULL) +
-                (command->replicas != NULL) + (command->mode != NULL) + command->has_roster +
-                command->has_steps + (command->amendment != NULL);
+                (command->delete_ != NULL) + (command->undelete != NULL) + (command->reap != NULL) +
+                (command->lock != NULL) + (command->lost != NULL) + (command->cluster != NULL) +
+                (command->access != NULL) + (command->replicas != NULL) + (command->mode != NULL) +
+                command->has_roster + command->has_steps + (command->amendment != NULL);
     if (parts != 1 || (self->node == 0) != (command->bootstrap != NULL)) {
         return ERR_BAD_FORMAT; /* only the first command sets the identity */
     }
@@ -709,16 +652,12 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
         outcome->command = CATALOG_AMENDMENT;
         return catalog_apply_amendment(self, command->amendment, &time, outcome);
     }
-    if (command->has_roster) {
-        struct span change = span_make(command->roster.data, command->roster.len);
-        outcome->command = CATALOG_ROSTER;
-        if (rosters_accept(&self->rosters, change)) {
-            catalog_put_roster(self, change);
-        }
-        return 0;
+    struct span change = span_make(command->roster.data, command->roster.len);
+    outcome->command = CATALOG_ROSTER;
+    if (rosters_accept(&self->rosters, change)) {
+        catalog_put_roster(self, change);
     }
-    outcome->command = CATALOG_ENDPOINT;
-    return catalog_apply_endpoint(self, command->endpoint, &outcome->error);
+    return 0;
 }
 
 int catalog_apply(struct catalog *self, uint64_t index, struct span command,

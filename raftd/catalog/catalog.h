@@ -1,5 +1,5 @@
 /* catalog: the cluster's metadata as a deterministic state machine: streams, consumer groups,
- * exchanges, endpoints, and the node's identity. In memory; objects are found by name and by ID.
+ * exchanges, users, and the node's identity. In memory; objects are found by name and by ID.
  * Only catalog_apply changes it (and catalog_restore_* before the first apply), so the same
  * commands give the same state on every replica and after every start. IDs are counters in the
  * state and are never reused. @thread loop */
@@ -24,7 +24,6 @@ enum {
     CATALOG_STREAMS_MAX = 100000,
     CATALOG_GROUPS_MAX = 100000,
     CATALOG_EXCHANGES_MAX = 10000,
-    CATALOG_ENDPOINTS_MAX = 1024,
     CATALOG_DELETED_QUEUES = 500, /* in a namespace; beyond that, new queues displace them */
 };
 
@@ -43,7 +42,6 @@ enum catalog_change_kind {
     CATALOG_GROUP_GONE,
     CATALOG_EXCHANGE_PUT,
     CATALOG_EXCHANGE_GONE,
-    CATALOG_ENDPOINT_PUT,
     CATALOG_NODES_CHANGED, /* see catalog_nodes */
     CATALOG_USERS_CHANGED, /* see catalog_users */
     CATALOG_MODE_CHANGED,  /* see catalog_mode */
@@ -54,7 +52,6 @@ struct catalog_change {
     const struct catalog_stream *stream;
     const struct catalog_group *group;
     const struct catalog_exchange *exchange;
-    const struct catalog_endpoint *endpoint;
     struct span user_change; /* a UserChange; empty: all users and quotas were replaced */
     struct span roster;      /* a CatalogRoster */
 };
@@ -78,7 +75,6 @@ const struct catalog_stream *catalog_find_stream(const struct catalog *self, str
 const struct catalog_stream *catalog_find_log_group(const struct catalog *self, uint64_t log_group);
 const struct catalog_group *catalog_find_group(const struct catalog *self, struct span key);
 const struct catalog_exchange *catalog_find_exchange(const struct catalog *self, struct span key);
-const struct catalog_endpoint *catalog_find_endpoint(const struct catalog *self, struct span key);
 /* Why there is no stream of this name: ERR_STREAM_DELETED if one is in its grace period, else
  * ERR_NOT_FOUND. */
 int catalog_missing(const struct catalog *self, struct span namespace_, struct span name);
@@ -95,7 +91,6 @@ uint64_t catalog_first_deleted_us(const struct catalog *self);
 const struct catalog_stream *catalog_next_stream(const struct catalog *self, size_t *cursor);
 const struct catalog_group *catalog_next_group(const struct catalog *self, size_t *cursor);
 const struct catalog_exchange *catalog_next_exchange(const struct catalog *self, size_t *cursor);
-const struct catalog_endpoint *catalog_next_endpoint(const struct catalog *self, size_t *cursor);
 
 /* Returns the nodes and join tokens, or NULL if the cluster was never opened to a second node. */
 const struct cluster_table *catalog_nodes(const struct catalog *self);
@@ -140,7 +135,6 @@ enum catalog_command {
     CATALOG_BOOTSTRAP,
     CATALOG_ENSURE,
     CATALOG_DELETE,
-    CATALOG_ENDPOINT,
     CATALOG_UNDELETE,
     CATALOG_REAP,
     CATALOG_LOCK,
@@ -236,7 +230,6 @@ size_t lock_paths(enum spec_kind kind, uint64_t mask, char *ret_paths[SPEC_FIELD
 int catalog_restore_stream(struct catalog *self, struct span message);
 int catalog_restore_group(struct catalog *self, struct span message);
 int catalog_restore_exchange(struct catalog *self, struct span message);
-int catalog_restore_endpoint(struct catalog *self, struct span message);
 int catalog_restore_roster(struct catalog *self, struct span message);
 int catalog_restore_state(struct catalog *self, struct span message);
 /* Append the CatalogState to save. */

@@ -37,11 +37,6 @@ void catalog_pack_all(const struct catalog *self, catalog_pack_fn *put, void *ud
         catalog_exchange_pack(exchange, &item);
         put(ud, CATALOG_CHANGES__EXCHANGES, buf_span(&item));
     }
-    const struct catalog_endpoint *endpoint;
-    for (size_t at = 0; (endpoint = catalog_next_endpoint(self, &at)) != NULL; buf_reset(&item)) {
-        catalog_endpoint_pack(endpoint, &item);
-        put(ud, CATALOG_CHANGES__ENDPOINTS, buf_span(&item));
-    }
     HASH_EACH (const struct roster, roster, self->rosters.by_key) {
         put(ud, CATALOG_CHANGES__ROSTERS, buf_span(&roster->message));
     }

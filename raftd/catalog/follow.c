@@ -167,22 +167,7 @@ static int follow_exchange(struct catalog *self, struct span bytes)
     return error;
 }
 
-/* --- endpoints and nodes: never removed one by one --- */
-
-static int follow_endpoint(struct catalog *self, struct span bytes)
-{
-    const struct catalog_endpoint *endpoint;
-    LOCAL_MESSAGE(Railgun__CatalogEndpoint, message);
-    if (SCAN_UNPACK(bytes, railgun__catalog_endpoint, &message) != 0) {
-        return ERR_BAD_FORMAT;
-    }
-    int error = catalog_put_endpoint(self, message, &endpoint);
-    if (error == 0) {
-        catalog_tell(self,
-                     &(struct catalog_change){.kind = CATALOG_ENDPOINT_PUT, .endpoint = endpoint});
-    }
-    return error;
-}
+/* --- nodes: never removed one by one --- */
 
 static int follow_nodes(struct catalog *self, struct span bytes)
 {
@@ -230,8 +215,8 @@ static int follow_objects(struct catalog *self, const struct catalog_changes_vie
     } kinds[] = {
         {changes->mode, follow_mode},          {changes->cluster, follow_nodes},
         {changes->streams, follow_stream},     {changes->groups, follow_group},
-        {changes->exchanges, follow_exchange}, {changes->endpoints, follow_endpoint},
-        {changes->rosters, follow_roster},     {changes->users, follow_users},
+        {changes->exchanges, follow_exchange}, {changes->rosters, follow_roster},
+        {changes->users, follow_users},
     };
     int error = 0;
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {

@@ -15,11 +15,6 @@
 #include "raftd/catalog/catalog.h"
 #include "raftd/spec/push.h"
 
-void catalog_endpoint_key(struct buf *out, uint64_t node, const char *daemon)
-{
-    buf_printf(out, "%" PRIu64 "/%s", node, daemon);
-}
-
 struct catalog_stream *catalog_stream_new(struct span namespace_, struct span name)
 {
     struct catalog_stream *self = MEM_NEW(struct catalog_stream);
@@ -75,19 +70,6 @@ struct catalog_exchange *catalog_exchange_new(struct span namespace_, struct spa
     return self;
 }
 
-struct catalog_endpoint *catalog_endpoint_new(uint64_t node, const char *daemon,
-                                              const char *endpoint)
-{
-    struct catalog_endpoint *self = MEM_NEW(struct catalog_endpoint);
-    LOCAL_BUF(key);
-    catalog_endpoint_key(&key, node, daemon);
-    self->key = mem_strdup(buf_text(&key));
-    self->daemon = strchr(self->key, '/') + 1;
-    self->node = node;
-    self->endpoint = mem_strdup(endpoint);
-    return self;
-}
-
 void catalog_stream_destroy(struct catalog_stream **self)
 {
     if (*self == NULL) {
@@ -121,16 +103,6 @@ void catalog_exchange_destroy(struct catalog_exchange **self)
     }
     spec_release(&(*self)->spec);
     mem_free((*self)->key);
-    MEM_FREE(*self);
-}
-
-void catalog_endpoint_destroy(struct catalog_endpoint **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    mem_free((*self)->key);
-    mem_free((*self)->endpoint);
     MEM_FREE(*self);
 }
 
@@ -294,10 +266,4 @@ void catalog_exchange_pack_name(const struct catalog_exchange *self, struct buf 
     struct span namespace_ = span_make(self->key, (size_t) (self->name - self->key) - 1);
     VIEW_WRITE(out, catalog_exchange, WITH(namespace_, namespace_),
                WITH(name, span_of(self->name)));
-}
-
-void catalog_endpoint_pack(const struct catalog_endpoint *self, struct buf *out)
-{
-    VIEW_WRITE(out, catalog_endpoint, WITH(node, self->node), WITH(daemon, span_of(self->daemon)),
-               WITH(endpoint, span_of(self->endpoint)));
 }

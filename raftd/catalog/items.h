@@ -121,14 +121,6 @@ struct catalog_exchange {
     uint64_t binding_bytes; /* as index.c has counted them */
 };
 
-struct catalog_endpoint {
-    char *key;          /* owned: "node/daemon" */
-    const char *daemon; /* points into the key */
-    uint64_t node;
-    char *endpoint; /* owned */
-};
-
-void catalog_endpoint_key(struct buf *out, uint64_t node, const char *daemon);
 struct span catalog_stream_namespace(const struct catalog_stream *self); /* borrowed */
 
 /* A list of replicas as protobuf messages, with the memory that these point to. */
@@ -163,19 +155,15 @@ struct catalog_stream *catalog_stream_new(struct span namespace_, struct span na
 void catalog_stream_rename(struct catalog_stream *self, struct span name);
 struct catalog_group *catalog_group_new(struct catalog_stream *stream, struct span name);
 struct catalog_exchange *catalog_exchange_new(struct span namespace_, struct span name);
-struct catalog_endpoint *catalog_endpoint_new(uint64_t node, const char *daemon,
-                                              const char *endpoint);
 void catalog_stream_destroy(struct catalog_stream **self); /* the groups must be freed before */
 void catalog_group_destroy(struct catalog_group **self);   /* removes the group from its stream */
 void catalog_exchange_destroy(struct catalog_exchange **self);
-void catalog_endpoint_destroy(struct catalog_endpoint **self);
 
-/* Append the object as a CatalogStream, CatalogGroup, CatalogExchange or CatalogEndpoint. */
+/* Append the object as a CatalogStream, CatalogGroup or CatalogExchange. */
 void catalog_stream_pack(const struct catalog_stream *self, struct buf *out);
 void catalog_group_pack(const struct catalog_group *self, struct buf *out);
 void catalog_exchange_pack(const struct catalog_exchange *self, struct buf *out);
 /* Append only the namespace and name of an object. */
 void catalog_exchange_pack_name(const struct catalog_exchange *self, struct buf *out);
-void catalog_endpoint_pack(const struct catalog_endpoint *self, struct buf *out);
 
 #endif

@@ -16,7 +16,6 @@ struct catalog {
     struct hash *groups;             /* groups by key, without those of deleted streams */
     struct hash64 *groups_by_id;     /* all groups by ID */
     struct hash *exchanges;          /* exchanges by key */
-    struct hash *endpoints;          /* endpoints by key */
     struct catalog_index *index;
     struct uuid cluster;
     uint64_t node;
@@ -99,9 +98,6 @@ void catalog_tell_mode(const struct catalog *self);
 void catalog_add_stream(struct catalog *self, struct catalog_stream *stream);
 void catalog_add_group(struct catalog *self, struct catalog_group *group);
 void catalog_add_exchange(struct catalog *self, struct catalog_exchange *exchange);
-/* Returns 0 with the endpoint, ERR_BAD_FORMAT or ERR_QUOTA. */
-int catalog_put_endpoint(struct catalog *self, const Railgun__CatalogEndpoint *message,
-                         const struct catalog_endpoint **ret_endpoint);
 /* Set the node's identity. Returns 0 or ERR_BAD_FORMAT. */
 int catalog_apply_bootstrap(struct catalog *self, const Railgun__CatalogNode *message);
 

@@ -130,18 +130,6 @@ int catalog_restore_exchange(struct catalog *self, struct span bytes)
     return 0;
 }
 
-int catalog_restore_endpoint(struct catalog *self, struct span bytes)
-{
-    INVARIANT(self->applied == 0);
-
-    LOCAL_MESSAGE(Railgun__CatalogEndpoint, message);
-    if (SCAN_UNPACK(bytes, railgun__catalog_endpoint, &message) != 0) {
-        return ERR_BAD_FORMAT;
-    }
-    const struct catalog_endpoint *endpoint;
-    return catalog_put_endpoint(self, message, &endpoint) != 0 ? ERR_BAD_FORMAT : 0;
-}
-
 int catalog_restore_state(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0);

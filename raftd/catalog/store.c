@@ -19,10 +19,10 @@ enum catalog_store_table {
     STORE_STREAMS,   /* key -> CatalogStream */
     STORE_GROUPS,    /* key -> CatalogGroup */
     STORE_EXCHANGES, /* key -> CatalogExchange */
-    /* key -> CatalogEndpoint. Also "/roster/KEY" -> CatalogRoster, and "/users/N" ->
-     * CatalogChanges: the first row has all users, the others have later changes. With tables of
-     * their own, an upgrade would have to rebuild the database. */
-    STORE_ENDPOINTS,
+    /* "/roster/KEY" -> CatalogRoster, and "/users/N" -> CatalogChanges: the first row has all users,
+     * the others have later changes. The file keeps its old name "endpoints", or an upgrade would
+     * have to rebuild the database. */
+    STORE_OTHERS,
     STORE_STATE, /* "state" -> CatalogState, with the applied index */
     STORE_TABLE_COUNT
 };
@@ -84,23 +84,23 @@ void catalog_store_close(struct catalog_store **self)
 struct catalog_store_loading {
     struct catalog_store *store;
     struct catalog *catalog;
-    int (*restore)(struct catalog *catalog, struct span message);
+    int (*restore)(struct catalog *catalog, struct span message); /* NULL: the key decides */
     int error;
 };
 
 static int catalog_store_load_one(void *ud, struct span key, struct span value)
 {
     struct catalog_store_loading *loading = (struct catalog_store_loading *) ud;
-    size_t prefix = sizeof(CATALOG_STORE_USERS_KEY) - 1;
-    if (loading->restore == catalog_restore_endpoint && key.size > prefix &&
-        span_is(span_make(key.data, prefix), CATALOG_STORE_USERS_KEY)) {
+    if (loading->restore != NULL) {
+        loading->error = loading->restore(loading->catalog, value);
+    } else if (span_begins_with(key, span_of(CATALOG_STORE_USERS_KEY))) {
         loading->store->user_rows++;
         loading->store->user_bytes += value.size;
         loading->error = catalog_restore_users(loading->catalog, value);
     } else if (span_begins_with(key, span_of(CATALOG_STORE_ROSTER_KEY))) {
         loading->error = catalog_restore_roster(loading->catalog, value);
     } else {
-        loading->error = loading->restore(loading->catalog, value);
+        loading->error = ERR_BAD_FORMAT;
     }
     return loading->error;
 }
@@ -109,8 +109,8 @@ int catalog_store_load(struct catalog_store *self, struct catalog *catalog)
 {
     /* The state must be last: it sets the revision, and after that nothing can be restored. */
     static int (*const restores[STORE_TABLE_COUNT])(struct catalog *, struct span) = {
-        catalog_restore_stream, catalog_restore_group, catalog_restore_exchange,
-        catalog_restore_endpoint, catalog_restore_state};
+        catalog_restore_stream, catalog_restore_group, catalog_restore_exchange, NULL,
+        catalog_restore_state};
     for (unsigned i = 0; i < STORE_TABLE_COUNT; i++) {
         struct catalog_store_loading loading = {self, catalog, restores[i], 0};
         int error = bdb_walk(self->tables[i], span_of(""), catalog_store_load_one, &loading);
@@ -273,7 +273,7 @@ static int catalog_store_move(struct catalog_store *self, const struct catalog_s
 
 static int catalog_store_put_roster(struct catalog_store *self, struct span change)
 {
-    struct bdb_table *table = self->tables[STORE_ENDPOINTS];
+    struct bdb_table *table = self->tables[STORE_OTHERS];
     buf_reset(&self->key);
     buf_append_text(&self->key, CATALOG_STORE_ROSTER_KEY);
     buf_append(&self->key, catalog_roster_view(change).key);
@@ -310,10 +310,6 @@ static int catalog_store_write(struct catalog_store *self, const struct catalog_
                        buf_span(&self->packed));
     case CATALOG_EXCHANGE_GONE:
         return bdb_delete(self->tables[STORE_EXCHANGES], self->txn, span_of(change->exchange->key));
-    case CATALOG_ENDPOINT_PUT:
-        catalog_endpoint_pack(change->endpoint, &self->packed);
-        return bdb_put(self->tables[STORE_ENDPOINTS], self->txn, span_of(change->endpoint->key),
-                       buf_span(&self->packed));
     case CATALOG_ROSTER_CHANGED:
         return catalog_store_put_roster(self, change->roster);
     case CATALOG_USERS_CHANGED:
@@ -339,7 +335,7 @@ static struct span catalog_store_users_key(struct catalog_store *self, uint64_t 
 static int catalog_store_save_users(struct catalog_store *self, const struct catalog *catalog)
 {
     const struct users *users = catalog_users(catalog);
-    struct bdb_table *table = self->tables[STORE_ENDPOINTS];
+    struct bdb_table *table = self->tables[STORE_OTHERS];
     struct buf *row = &self->user_changes;
     bool has_rows = users_size(users) != 0;
     int error = 0;

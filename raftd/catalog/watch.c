@@ -184,10 +184,6 @@ void watch_put(struct watch *self, const struct catalog_change *change)
         pb_append_bytes(&to->content, CATALOG_CHANGES__EXCHANGES_DELETED, buf_span(&self->item));
         to->deletes = true;
         break;
-    case CATALOG_ENDPOINT_PUT:
-        catalog_endpoint_pack(change->endpoint, &self->item);
-        pb_append_bytes(&to->content, CATALOG_CHANGES__ENDPOINTS, buf_span(&self->item));
-        break;
     case CATALOG_ROSTER_CHANGED:
         pb_append_bytes(&to->content, CATALOG_CHANGES__ROSTERS, change->roster);
         break;

@@ -53,8 +53,6 @@ static const struct {
                                                  &railgun__catalog_undelete__descriptor, false},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK] = {handle_lock, &railgun__catalog_lock__descriptor,
                                              false},
-    [RAILGUN__BUS_TYPE__BUS_CATALOG_REGISTER] = {handle_register,
-                                                 &railgun__catalog_register__descriptor, true},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER] = {handle_cluster, &railgun__cluster__descriptor,
                                                 true},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS] = {handle_access, &railgun__access__descriptor, false},
@@ -123,9 +121,6 @@ void handle_outcome(struct raftd *self, uint64_t ticket, const struct catalog_ou
         break;
     case CATALOG_LOCK:
         handle_lock_reply(self, ticket, outcome);
-        break;
-    case CATALOG_ENDPOINT:
-        handle_register_reply(self, ticket);
         break;
     case CATALOG_MODE:
     case CATALOG_AMENDMENT:

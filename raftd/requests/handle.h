@@ -24,7 +24,6 @@ struct call {
         Railgun__CatalogDelete *delete_;
         Railgun__CatalogEnsure *ensure;
         Railgun__CatalogLock *lock;
-        Railgun__CatalogRegister *register_;
         Railgun__CatalogReplicas *replicas;
         Railgun__CatalogUndelete *undelete;
         Railgun__Cluster *cluster;
@@ -53,7 +52,6 @@ handle_fn handle_delete;
 handle_fn handle_ensure;
 handle_fn handle_ensure_all;
 handle_fn handle_lock;
-handle_fn handle_register;
 handle_fn handle_replicas;
 handle_fn handle_roster;
 handle_fn handle_sign; /* only the leader may make the first authority */
@@ -70,7 +68,6 @@ handle_reply_fn handle_lock_reply;
 handle_reply_fn handle_undelete_reply;
 void handle_access_reply(struct raftd *self, uint64_t ticket);
 void handle_mode_reply(struct raftd *self, uint64_t ticket);
-void handle_register_reply(struct raftd *self, uint64_t ticket);
 
 /* --- the operations of BUS_CATALOG_CLUSTER; their table is in cluster.c --- */
 

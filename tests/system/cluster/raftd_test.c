@@ -47,7 +47,6 @@ struct client {
     struct hash *streams; /* name -> struct known */
     struct hash64 *by_group;
     uint64_t groups; /* how many changes of groups were reported */
-    uint64_t endpoints;
     /* the last answer: */
     enum bus_outcome outcome;
     int status;
@@ -122,7 +121,6 @@ static void client_on_changes(struct client *self, struct span meta)
         mem_free(known);
     }
     self->groups += changes->n_groups;
-    self->endpoints += changes->n_endpoints;
     SCAN_FREE(&changes);
     loop_stop(self->loop);
 }
@@ -395,17 +393,6 @@ static int ask_delete(struct client *self, const char *name, const char *group)
                          name, group);
 }
 
-static int ask_register(struct client *self, const char *daemon, const char *endpoint)
-{
-    Railgun__CatalogRegister request = RAILGUN__CATALOG_REGISTER__INIT;
-    request.daemon = text(daemon);
-    request.endpoint = text(endpoint);
-    struct buf meta CLOSED_BY(buf_release) = {0};
-    scan_pack(&meta, &request.base);
-    int status = client_ask(self, RAILGUN__BUS_TYPE__BUS_CATALOG_REGISTER, buf_span(&meta));
-    return status;
-}
-
 /* --- tests --- */
 
 TEST_WITHIN(raftd_ensures_and_deletes_and_informs_watchers, 30)
@@ -457,12 +444,7 @@ TEST_WITHIN(raftd_ensures_and_deletes_and_informs_watchers, 30)
     ck_assert_int_eq(ensure_result(&client, &group, &revision),
                      RAILGUN__ENSURE_OK__RESULT__UPDATED);
 
-    ck_assert_int_eq(ask_register(&client, "logd-0", "ipc:///x"), 0);
-    /* an unchanged endpoint is not logged again */
-    ck_assert_int_eq(ask_register(&client, "logd-0", "ipc:///x"), 0);
-    revision += 1;
     client_run(&client, has_revision, &revision);
-    ck_assert_uint_eq(client.endpoints, 1);
 
     ck_assert_int_eq(ask_delete(&client, "orders", "workers"), 0);
     ck_assert_int_eq(ask_delete(&client, "orders", "workers"), ERR_NOT_FOUND);
@@ -527,8 +509,6 @@ TEST_WITHIN(raftd_refuses_wrong_and_unsupported_requests, 30)
                      ERR_BAD_REQUEST);
     ck_assert_int_eq(client_ask(&client, RAILGUN__BUS_TYPE__BUS_LOG_READ, span_of("")),
                      ERR_UNKNOWN_FRAME);
-    ck_assert_int_eq(ask_register(&client, "logd 0", "ipc:///x"), ERR_BAD_REQUEST);
-    ck_assert_int_eq(ask_register(&client, "logd-0", ""), ERR_BAD_REQUEST);
 
     uint8_t other[16] = {1, 2, 3};
     Railgun__CatalogWatch watch = RAILGUN__CATALOG_WATCH__INIT;

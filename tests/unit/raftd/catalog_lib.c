@@ -226,18 +226,6 @@ void command_delete_exchange(struct buf *out, const char *namespace_, const char
     pack_delete_in(out, namespace_, &delete_);
 }
 
-void command_endpoint(struct buf *out, const char *daemon, const char *endpoint)
-{
-    Railgun__CatalogEndpoint message = RAILGUN__CATALOG_ENDPOINT__INIT;
-    message.has_node = 1;
-    message.node = 1;
-    message.daemon = text(daemon);
-    message.endpoint = text(endpoint);
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    command.endpoint = &message;
-    scan_pack(out, &command.base);
-}
-
 static void pack_cluster(struct buf *out, Railgun__ClusterCommand *change, uint64_t now_us)
 {
     Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
@@ -350,8 +338,6 @@ void command_random(struct prng *prng, uint64_t n, struct buf *out)
         command_delete_group(out, stream, group);
         break;
     case 2:
-        command_endpoint(out, group, value);
-        break;
     case 3:
     case 4:
     case 5:
@@ -421,7 +407,7 @@ const struct catalog_exchange *find_exchange(const struct catalog *catalog, cons
 
 uint64_t catalog_digest(const struct catalog *self)
 {
-    enum { SEED_STREAM = 1, SEED_GROUP, SEED_ENDPOINT, SEED_STATE, SEED_EXCHANGE };
+    enum { SEED_STREAM = 1, SEED_GROUP, SEED_STATE, SEED_EXCHANGE };
     struct buf packed CLOSED_BY(buf_release) = {0};
     uint64_t sum = 0; /* this sum does not depend on the order in the tables */
     const struct catalog_stream *stream;
@@ -441,12 +427,6 @@ uint64_t catalog_digest(const struct catalog *self)
         buf_reset(&packed);
         catalog_exchange_pack(exchange, &packed);
         sum += hash_bytes(buf_span(&packed), SEED_EXCHANGE);
-    }
-    const struct catalog_endpoint *endpoint;
-    for (size_t cursor = 0; (endpoint = catalog_next_endpoint(self, &cursor)) != NULL;) {
-        buf_reset(&packed);
-        catalog_endpoint_pack(endpoint, &packed);
-        sum += hash_bytes(buf_span(&packed), SEED_ENDPOINT);
     }
     buf_reset(&packed);
     catalog_pack_state(self, &packed);

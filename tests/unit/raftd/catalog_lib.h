@@ -31,7 +31,6 @@ void command_lock(struct buf *out, const char *stream, const char *group, const 
                   bool unlock);
 void command_delete_group(struct buf *out, const char *stream, const char *group);
 void command_delete_exchange(struct buf *out, const char *namespace_, const char *name);
-void command_endpoint(struct buf *out, const char *daemon, const char *endpoint);
 
 /* Put a node with this number, or remove it. */
 void command_node(struct buf *out, uint32_t node, bool put);

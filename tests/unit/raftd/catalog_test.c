@@ -10,7 +10,7 @@
 #include "tests/unit/raftd/catalog_lib.h"
 
 struct changes {
-    unsigned count[CATALOG_ENDPOINT_PUT + 1];
+    unsigned count[CATALOG_EXCHANGE_GONE + 1];
     char last[64];
 };
 
@@ -18,10 +18,9 @@ static void count_change(void *ud, const struct catalog_change *change)
 {
     struct changes *changes = (struct changes *) ud;
     changes->count[change->kind]++;
-    const char *key = change->stream != NULL     ? change->stream->key
-                      : change->group != NULL    ? change->group->key
-                      : change->exchange != NULL ? change->exchange->key
-                                                 : change->endpoint->key;
+    const char *key = change->stream != NULL  ? change->stream->key
+                      : change->group != NULL ? change->group->key
+                                              : change->exchange->key;
     (void) snprintf(changes->last, sizeof(changes->last), "%s", key);
 }
 
@@ -224,21 +223,6 @@ TEST(there_are_at_most_10000_exchanges)
     ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
     command_ensure_exchange(&command, "c", "more", 1, 0);
     ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
-}
-
-TEST(an_endpoint_is_replaced)
-{
-    struct changes changes = {0};
-    struct catalog *catalog CLOSED_BY(catalog_destroy) = with_bootstrap(&changes);
-    struct buf command CLOSED_BY(buf_release) = {0};
-    command_endpoint(&command, "logd-0", "ipc://one");
-    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
-    command_endpoint(&command, "logd-0", "ipc://two");
-    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
-    const struct catalog_endpoint *found = catalog_find_endpoint(catalog, span_of("1/logd-0"));
-    ck_assert_str_eq(found->endpoint, "ipc://two");
-    ck_assert_str_eq(found->daemon, "logd-0");
-    ck_assert_uint_eq(changes.count[CATALOG_ENDPOINT_PUT], 2);
 }
 
 TEST_WITHIN(there_are_at_most_100000_streams, 60)

@@ -66,7 +66,6 @@ static uint64_t digest(const struct catalog *catalog)
     const struct catalog_stream *stream;
     const struct catalog_group *group;
     const struct catalog_exchange *exchange;
-    const struct catalog_endpoint *endpoint;
     for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
         buf_reset(&packed);
         catalog_stream_pack(stream, &packed);
@@ -85,11 +84,6 @@ static uint64_t digest(const struct catalog *catalog)
         buf_reset(&packed);
         catalog_exchange_pack(exchange, &packed);
         sum += hash_bytes(buf_span(&packed), 3);
-    }
-    for (size_t at = 0; (endpoint = catalog_next_endpoint(catalog, &at)) != NULL;) {
-        buf_reset(&packed);
-        catalog_endpoint_pack(endpoint, &packed);
-        sum += hash_bytes(buf_span(&packed), 4);
     }
     if (catalog_nodes(catalog) != NULL && catalog_nodes(catalog)->node_count > 0) {
         buf_reset(&packed);

@@ -16,7 +16,7 @@
 
 enum { FOLLOWERS = 4, NAMES = 1024 };
 
-/* The state of a watcher: IDs of streams and groups, and endpoints, with their versions. */
+/* The state of a watcher: IDs of streams and groups, with their versions. */
 struct follower {
     uint64_t revision;
     bool is_in_snapshot;
@@ -90,8 +90,7 @@ static void follower_apply(struct follower *self, const Railgun__CatalogChanges 
     self->is_in_snapshot = self->is_in_snapshot && changes->more;
     bool deletes =
         changes->n_streams_deleted + changes->n_groups_deleted + changes->n_exchanges_deleted > 0;
-    bool puts =
-        changes->n_streams + changes->n_groups + changes->n_exchanges + changes->n_endpoints > 0;
+    bool puts = changes->n_streams + changes->n_groups + changes->n_exchanges > 0;
     ck_assert(!(deletes && puts));
     for (size_t i = 0; i < changes->n_streams; i++) {
         TABLE_PUT(self->streams, changes->streams[i]->log_group, changes->streams[i]->version);

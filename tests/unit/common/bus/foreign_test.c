@@ -272,23 +272,6 @@ TEST(giving_back_credit_that_was_never_taken_ends_the_session)
     foreign_close(&self);
 }
 
-TEST(a_daemon_of_level_2_gets_no_bundles)
-{
-    struct foreign self = {0};
-    struct bus_outgoing out = {.type = 7};
-    foreign_open(&self, NULL);
-    foreign_greet(&self, "older", 5);
-    for (out.subject = 1; out.subject <= 3; out.subject++) {
-        ck_assert_int_eq(bus_event(self.pair.server.link, &out), 0);
-    }
-    for (uint64_t subject = 1; subject <= 3; subject++) {
-        struct bus_head head = foreign_receive(&self);
-        ck_assert_int_eq(head.kind, BUS_KIND_EVENT);
-        ck_assert_uint_eq(head.subject, subject);
-    }
-    foreign_close(&self);
-}
-
 TEST(a_bundle_is_delivered_up_to_a_bad_message_which_ends_the_session)
 {
     const struct bus_head good = {.kind = BUS_KIND_EVENT, .session = 5};

@@ -390,8 +390,6 @@ TEST(no_message_of_ours_is_recursive_or_beyond_the_scan)
     type_look(&railgun__catalog_node__descriptor, 1);
     type_look(&railgun__catalog_watch__descriptor, 1);
     type_look(&railgun__catalog_watch_ok__descriptor, 1);
-    type_look(&railgun__catalog_register__descriptor, 1);
-    type_look(&railgun__catalog_register_ok__descriptor, 1);
     type_look(&railgun__log_publish__descriptor, 1);
     type_look(&railgun__log_attach__descriptor, 1);
     type_look(&railgun__log_detach__descriptor, 1);
