@@ -78,7 +78,7 @@ TEST(a_server_before_0_5_0_is_refused_at_the_handshake)
     fake->ud = &script;
     fake_handle(fake, BODY(HELLO), greet);
     fake_unlock(fake);
-    ck_assert_int_eq(rg_connect(fake->address, NULL, &client), RG_ERR_VERSION);
+    ck_assert_int_eq(rg_connect(fake->address, NULL, &client), ERR_VERSION);
     ck_assert_ptr_nonnull(strstr(rg_last_error(NULL), "older than version 0.5.0"));
     fake_destroy(&fake);
 }
