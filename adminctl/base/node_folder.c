@@ -16,6 +16,7 @@
 #include "common/base/str.h"
 #include "common/daemon/mounts.h"
 #include "common/store/fs.h"
+#include "common/store/fs_line.h"
 #include "common/store/fs_list.h"
 
 #include "adminctl/base/scale.h"
@@ -46,26 +47,10 @@ int node_absolute(const char *dir, char ret_path[NODE_PATH_MAX])
     return result;
 }
 
-static int read_line(const char *path, char *ret_line, size_t capacity)
-{
-    FILE *file = fopen(path, "re");
-    ret_line[0] = '\0';
-    if (file == NULL) {
-        return err_from_errno(errno);
-    }
-    bool read = fgets(ret_line, (int) capacity, file) != NULL;
-    (void) fclose(file);
-    if (!read) {
-        return ERR_NOT_FOUND;
-    }
-    ret_line[strcspn(ret_line, "\n")] = 0;
-    return 0;
-}
-
 int node_read_number(const char *path, uint64_t *ret_number)
 {
     char line[32];
-    int result = read_line(path, line, sizeof(line));
+    int result = fs_line_find(path, "", line, sizeof(line));
     return result < 0 ? result : str_to_u64(span_of(line), ret_number);
 }
 
@@ -76,7 +61,7 @@ static int read_run_file(const char *dir, const char *kind, char *ret_line, size
     char path[NODE_PATH_MAX];
     for (unsigned i = 0; i < SCALE_MAX; i++) {
         const char *part = STR_FORMAT(48, "run/frontd-%u.%s", i, kind);
-        if (node_path(dir, part, path) == 0 && read_line(path, ret_line, capacity) == 0 &&
+        if (node_path(dir, part, path) == 0 && fs_line_find(path, "", ret_line, capacity) == 0 &&
             ret_line[0] != '\0') {
             return 0;
         }

@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/store/fs_line.h"
 
 enum { INSTANCES_MAX = 64 }; /* the largest value of the key `instance` */
 
@@ -12,23 +13,10 @@ enum { INSTANCES_MAX = 64 }; /* the largest value of the key `instance` */
 static bool file_names_port(const struct run_files *self, uint64_t instance, uint64_t wanted)
 {
     const struct settings *settings = self->frontd->settings;
-    char text[ADDRESS_TEXT_SIZE + 1];
-    uint64_t port = 0;
     LOCAL_BUF(path);
     buf_printf(&path, "%s/frontd-%" PRIu64 ".%saddress", settings->daemon.run_dir, instance,
                self->prefix);
-    FILE *file = fopen(buf_text(&path), "re");
-    bool is_ours = false;
-    if (file != NULL && fgets(text, sizeof(text), file) != NULL) {
-        const char *colon = strrchr(text, ':');
-        const char *digits = colon != NULL ? colon + 1 : text;
-        is_ours =
-            str_to_u64(span_make(digits, strcspn(digits, "\n")), &port) == 0 && port == wanted;
-    }
-    if (file != NULL) {
-        (void) fclose(file);
-    }
-    return is_ours;
+    return wanted != 0 && fs_line_port(buf_text(&path)) == wanted;
 }
 
 bool run_files_share_port(const struct run_files *self, uint64_t port)
