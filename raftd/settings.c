@@ -41,7 +41,7 @@ static const struct conf_key raftd_keys[] = {
         "zone. The replicas of a stream are spread over the zones."),
     KEY("cluster.machine", CONF_STRING, cluster_machine, "", 0, CLUSTER_MACHINE_SIZE - 1, false,
         "Nodes on one machine have the same name here. A machine gets at most one replica of a "
-        "stream. Empty: as last time; at first, the node is its own machine. Needs level 5."),
+        "stream. Empty: as last time; at first, the node is its own machine."),
     KEY("cluster.join_token", CONF_STRING, cluster_join_token, "", 0, INVITATION_TEXT_MAX, false,
         "From `adminctl cluster token`. A node without data joins that cluster when it starts."),
     KEY("cluster.seeds", CONF_STRING, cluster_seeds, "", 0, 4000, false,

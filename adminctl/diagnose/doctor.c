@@ -21,6 +21,7 @@
 #include "common/run/address.h"
 #include "common/show/output.h"
 #include "common/store/fs.h"
+#include "common/store/fs_line.h"
 
 #include "adminctl/base/node_folder.h"
 
@@ -78,22 +79,15 @@ static void check_group_limit(struct doctor *self, pid_t pid)
     if (pid != 0) {
         (void) snprintf(path, sizeof(path), "/proc/%d/cgroup", (int) pid);
     }
-    FILE *file = fopen(path, "re");
-    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        line[strcspn(line, "\n")] = '\0';
-        if (strncmp(line, "0::", 3) != 0) {
-            continue;
-        }
-        uint64_t most = read_group_number(line + 3, "pids.max");
-        uint64_t used = read_group_number(line + 3, "pids.current");
-        if (most != UINT64_MAX && used != UINT64_MAX && most < used + PROCESSES_FREE_MIN) {
-            doctor_add(
-                self, "limit", "raise --pids-limit of the container, or TasksMax of the service",
-                "%" PRIu64 " of %" PRIu64 " allowed processes and threads are in use", used, most);
-        }
+    if (fs_line_find(path, "0::", line, sizeof(line)) != 0) {
+        return;
     }
-    if (file != NULL) {
-        (void) fclose(file);
+    uint64_t most = read_group_number(line + 3, "pids.max");
+    uint64_t used = read_group_number(line + 3, "pids.current");
+    if (most != UINT64_MAX && used != UINT64_MAX && most < used + PROCESSES_FREE_MIN) {
+        doctor_add(self, "limit", "raise --pids-limit of the container, or TasksMax of the service",
+                   "%" PRIu64 " of %" PRIu64 " allowed processes and threads are in use", used,
+                   most);
     }
 }
 

@@ -128,8 +128,9 @@ static void batch_read_json(struct pub_batch *self, const struct pub *pub)
     self->problem = NULL;
     for (size_t i = 0; i < self->count; i++) {
         struct span line = batch_part(self, 2 * i);
-        self->problem = record_json_read(self->text.data + (line.data - self->text.data), line.size,
-                                         &room, &record, on_unknown, self);
+        const char *problem = record_json_read(self->text.data + (line.data - self->text.data),
+                                               line.size, &room, &record, on_unknown, self);
+        self->problem = problem != NULL ? problem : self->problem; /* on_unknown may set it */
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;

@@ -3,42 +3,44 @@
 
 #define LETTERS_AND_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
-enum { INVALID = 64 };
+/* The value of each digit plus 1; 0 for other bytes. Both alphabets have the values 0 to 61. */
+/* clang-format off */
+#define SHARED_VALUES                                                                              \
+    ['A'] = 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, \
+    25, 26, ['a'] = 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45,    \
+    46, 47, 48, 49, 50, 51, 52, ['0'] = 53, 54, 55, 56, 57, 58, 59, 60, 61, 62
+/* clang-format on */
+static const uint8_t values[][256] = {
+    [BASE64_STANDARD] = {SHARED_VALUES, ['+'] = 63, ['/'] = 64},
+    [BASE64_URL] = {SHARED_VALUES, ['-'] = 63, ['_'] = 64},
+    [BASE64_EITHER] = {SHARED_VALUES, ['+'] = 63, ['/'] = 64, ['-'] = 63, ['_'] = 64},
+};
 
-static void encode(struct buf *out, struct span bytes, const char *digits, bool is_padded)
+size_t base64_encode_to(enum base64_alphabet alphabet, struct span bytes, uint8_t *out)
 {
-    for (size_t i = 0; i < bytes.size; i += 3) {
-        size_t left = bytes.size - i;
+    const char *digits = alphabet == BASE64_URL ? LETTERS_AND_DIGITS "-_" : LETTERS_AND_DIGITS "+/";
+    size_t size = (4 * bytes.size + 2) / 3;
+    for (size_t i = 0, at = 0; at < size; i += 3) {
         uint32_t group = (uint32_t) bytes.data[i] << 16 |
-                         (left > 1 ? (uint32_t) bytes.data[i + 1] << 8 : 0) |
-                         (left > 2 ? bytes.data[i + 2] : 0);
-        const char four[] = {digits[group >> 18], digits[group >> 12 & 63],
-                             left > 1 ? digits[group >> 6 & 63] : '=',
-                             left > 2 ? digits[group & 63] : '='};
-        buf_append(out, span_make(four, is_padded || left > 2 ? sizeof(four) : left + 1));
+                         (i + 1 < bytes.size ? (uint32_t) bytes.data[i + 1] << 8 : 0) |
+                         (i + 2 < bytes.size ? bytes.data[i + 2] : 0);
+        for (int shift = 18; shift >= 0 && at < size; shift -= 6) {
+            out[at++] = (uint8_t) digits[group >> shift & 63];
+        }
     }
+    return size;
 }
 
 void base64_encode(struct buf *out, struct span bytes)
 {
-    encode(out, bytes, LETTERS_AND_DIGITS "+/", true);
+    buf_advance(out,
+                base64_encode_to(BASE64_STANDARD, bytes, buf_reserve(out, bytes.size / 3 * 4 + 4)));
+    buf_append(out, span_make("==", (3 - bytes.size % 3) % 3));
 }
 
 void base64url_encode(struct buf *out, struct span bytes)
 {
-    encode(out, bytes, LETTERS_AND_DIGITS "-_", false);
-}
-
-static uint32_t value_of(enum base64_alphabet alphabet, uint8_t digit)
-{
-    bool is_standard = (alphabet & BASE64_STANDARD) != 0;
-    bool is_url = (alphabet & BASE64_URL) != 0;
-    return digit >= 'A' && digit <= 'Z'                                ? digit - 'A'
-           : digit >= 'a' && digit <= 'z'                              ? digit - 'a' + 26
-           : digit >= '0' && digit <= '9'                              ? digit - '0' + 52
-           : (is_standard && digit == '+') || (is_url && digit == '-') ? 62
-           : (is_standard && digit == '/') || (is_url && digit == '_') ? 63
-                                                                       : INVALID;
+    buf_advance(out, base64_encode_to(BASE64_URL, bytes, buf_reserve(out, bytes.size / 3 * 4 + 4)));
 }
 
 bool base64_decode_to(enum base64_alphabet alphabet, struct span text, uint8_t *out,
@@ -49,11 +51,11 @@ bool base64_decode_to(enum base64_alphabet alphabet, struct span text, uint8_t *
     }
     uint32_t bits = 0;
     for (size_t i = 0; i < text.size; i++) {
-        uint32_t value = value_of(alphabet, text.data[i]);
-        if (value == INVALID) {
+        uint32_t value = values[alphabet][text.data[i]];
+        if (value == 0) {
             return false;
         }
-        bits = bits << 6 | value;
+        bits = bits << 6 | (value - 1);
         if (i % 4 != 0) {
             *out++ = (uint8_t) (bits >> (6 - 2 * (i % 4)));
         }

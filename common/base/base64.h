@@ -6,17 +6,19 @@
 #include "common/base/buf.h"
 
 enum base64_alphabet {
-    BASE64_STANDARD = 1, /* with + and / */
-    BASE64_URL = 2,      /* with - and _ */
-    BASE64_EITHER = BASE64_STANDARD | BASE64_URL,
+    BASE64_STANDARD, /* with + and / */
+    BASE64_URL,      /* with - and _ */
+    BASE64_EITHER,   /* only for decoding */
 };
 
+/* Write the digits without padding: four for each three bytes. Returns their number. */
+size_t base64_encode_to(enum base64_alphabet alphabet, struct span bytes, uint8_t *out);
 /* Append base64, with padding. */
 void base64_encode(struct buf *out, struct span bytes);
 /* Append base64url, without padding. */
 void base64url_encode(struct buf *out, struct span bytes);
 
-/* Decode text with or without padding to `out`, which needs room for as many bytes as the text has.
+/* Decode text with or without padding to `out`, which needs three bytes for each four digits.
  * `out` may be the text itself. Returns false if the text is malformed. */
 bool base64_decode_to(enum base64_alphabet alphabet, struct span text, uint8_t *out,
                       size_t *ret_size);

@@ -6,6 +6,7 @@
 
 #include "common/base/str.h"
 #include "common/store/fs.h"
+#include "common/store/fs_line.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -50,12 +51,7 @@ uint64_t daemon_rss_bytes(void)
 {
     char text[128];
     uint64_t pages = 0;
-    LOCAL_FD(fd, open("/proc/self/statm", O_RDONLY | O_CLOEXEC));
-    if (fd < 0) {
-        return 0;
-    }
-    ssize_t size = read(fd, text, sizeof(text) - 1);
-    text[size > 0 ? size : 0] = '\0';
+    (void) fs_line_find("/proc/self/statm", "", text, sizeof(text)); /* or the text is empty */
     const char *resident = strchr(text, ' '); /* the resident size is the second number */
     if (resident == NULL ||
         str_to_u64(span_make(resident + 1, strcspn(resident + 1, " ")), &pages) < 0) {

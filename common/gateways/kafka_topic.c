@@ -7,6 +7,7 @@
 
 #include <openssl/sha.h>
 
+#include "common/base/hex.h"
 #include "common/base/invariant.h"
 #include "common/base/label.h"
 #include "common/base/minmax.h"
@@ -63,9 +64,7 @@ static size_t map_name(struct span topic, char room[NAME_SIZE_MAX])
     }
     buf_append_text(&name, "_t");
     (void) SHA256(topic.data, topic.size, hash); /* returns `hash` */
-    for (size_t i = 0; i < HASH_BYTES; i++) {
-        buf_printf(&name, "%02x", hash[i]);
-    }
+    hex_append(&name, span_make(hash, HASH_BYTES));
     size_t size = name.size;
     INVARIANT(size <= KAFKA_NAME_SIZE_MAX);
     memcpy(room, name.data, size);

@@ -14,6 +14,7 @@
 #include "common/run/address.h"
 #include "common/run/turns.h"
 #include "common/store/fs.h"
+#include "common/store/fs_line.h"
 
 enum {
     HTTP_SOCKETS = 2,
@@ -487,24 +488,6 @@ static int socket_listen(union address *address, socklen_t size, uint16_t port)
     return fd;
 }
 
-/* Returns the port in "ADDRESS:PORT", written by an earlier process of this name, or 0 if it is
- * unknown. */
-static uint16_t file_port(const char *path)
-{
-    char text[ADDRESS_TEXT_SIZE + 1] = "";
-    uint64_t port = 0;
-    FILE *file = fopen(path, "re");
-    if (file != NULL) {
-        const char *colon = fgets(text, sizeof(text), file) != NULL ? strrchr(text, ':') : NULL;
-        if (colon == NULL ||
-            str_to_u64(span_make(colon + 1, strcspn(colon + 1, "\n")), &port) != 0) {
-            port = 0;
-        }
-        (void) fclose(file); /* a failed close loses nothing: the file was only read */
-    }
-    return port <= UINT16_MAX ? (uint16_t) port : 0;
-}
-
 static int file_write(const char *path, const char *address)
 {
     LOCAL_BUF(temporary);
@@ -524,7 +507,7 @@ static int http_listen(struct http *self, const struct http_options *options)
     if (fd != 0) {
         return fd;
     }
-    const uint64_t ports[] = {options->port, file_port(options->file), 0};
+    const uint64_t ports[] = {options->port, fs_line_port(options->file), 0};
     for (size_t i = 0; i < sizeof(ports) / sizeof(ports[0]); i++) {
         if (ports[i] <= UINT16_MAX && (ports[i] != 0 || i == 2)) {
             fd = socket_listen(&address, size, (uint16_t) ports[i]);

@@ -16,6 +16,7 @@
 #include "common/run/threads.h"
 #include "common/run/time_slice.h"
 #include "common/run/turns.h"
+#include "common/store/fs_line.h"
 
 enum { DEFAULT_MAX = 4, BACKGROUND_NICE = 10, GROUP_BYTES = 1024, RETRY_WORKS = 256 };
 
@@ -37,29 +38,13 @@ struct workers {
 
 /* --- how many --- */
 
-/* The first line of a file that begins with `prefix`, without its end. */
-static bool find_line(const char *path, const char *prefix, char ret_line[GROUP_BYTES])
-{
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return false;
-    }
-    bool is_found = false;
-    while (!is_found && fgets(ret_line, GROUP_BYTES, file) != NULL) {
-        ret_line[strcspn(ret_line, "\n")] = 0;
-        is_found = strncmp(ret_line, prefix, strlen(prefix)) == 0;
-    }
-    (void) fclose(file); /* it was only read */
-    return is_found;
-}
-
 /* The lowest limit that `read_limit` finds in this file of the process's cgroup and of those above
  * it; UINT64_MAX: none. */
 static uint64_t lowest_limit(const char *file, uint64_t (*read_limit)(const char *line))
 {
     char own[GROUP_BYTES];
     uint64_t lowest = UINT64_MAX;
-    if (!find_line("/proc/self/cgroup", "0::", own)) {
+    if (fs_line_find("/proc/self/cgroup", "0::", own, sizeof(own)) != 0) {
         return lowest;
     }
     char *group = own + strlen("0::");
@@ -68,7 +53,8 @@ static uint64_t lowest_limit(const char *file, uint64_t (*read_limit)(const char
         char line[GROUP_BYTES];
         *end = 0;
         (void) snprintf(path, sizeof(path), "/sys/fs/cgroup%s/%s", group, file);
-        uint64_t limit = find_line(path, "", line) ? read_limit(line) : 0; /* "max": 0 */
+        uint64_t limit =
+            fs_line_find(path, "", line, sizeof(line)) == 0 ? read_limit(line) : 0; /* "max": 0 */
         lowest = limit != 0 ? min_u64(lowest, limit) : lowest;
     }
     return lowest;
