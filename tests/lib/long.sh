@@ -37,17 +37,17 @@ simulators      plan HOURS=24
 kills           kills
 damage          damage SEEDS=1
 partitions      partitions SEEDS=3
-kafka-storms    kafka-storms
+kafka-storms    kafka-storms BUILD=debug
 kafka-storms    kafka-txn-storms
 frameworks      kafka-frameworks
 amqp-frameworks amqp-frameworks
 amqp-move       amqp-move
-worker-storms   jetstream-storms
+worker-storms   jetstream-storms BUILD=debug
 worker-storms   worker-storms SEEDS=2
 table-storms    table-storms
 mirror-storms   mirror-storms
 timer-storms    timer-storms
-amqp-storms     amqp-storms
+amqp-storms     amqp-storms BUILD=debug
 laws            laws SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
 going-back      laws SEED=$FIRST EARLIER=f499b275 KEEP_GOING=1
 beside-kafka    beside-kafka SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
