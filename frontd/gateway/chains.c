@@ -6,8 +6,9 @@
 #include "common/base/err.h"
 #include "common/base/rand.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/hot.h"
+
+#include "frontd/gateway/publish.h"
 
 enum {
     PAUSE_MS_MIN = 10,
@@ -160,21 +161,24 @@ static bool may_send(const struct chain *self)
 static void send_next(struct chain *self)
 {
     struct chained *next = LIST_PEEK(&self->unsent, struct chained, link);
-    LOCAL_BUF(body);
     if (next->number == 0 && self->last_number == NUMBER_MAX) {
         begin_epoch(self);
     }
     next->number = next->number != 0 ? next->number : ++self->last_number;
     self->credit--;
     list_move_back(&self->sent, &next->link);
-    gateway_begin_owned(&body);
-    VIEW_WRITE(&body, publish, WITH(stream, next->stream), .stream_id = uuid_span(&self->stream_id),
-               WITH(atomic, true), .large = true, .producer = self->producer.id,
-               .number = self->producer.epoch << HOT_EPOCH_SHIFT | next->number,
-               .oldest = LIST_PEEK(&self->sent, struct chained, link)->number,
-               .after = next->number > 1 ? next->number - 1 : UINT32_MAX);
-    pb_append_bytes(&body, PUBLISH__BATCH, next->batch);
-    gateway_ask_owned(&self->call, SESSION_CORR_OWN, BODY(PUBLISH), &body)->note =
+    const struct publish_view fields = {
+        .stream = next->stream,
+        .batch = next->batch,
+        .stream_id = uuid_span(&self->stream_id),
+        WITH(atomic, true),
+        .large = true,
+        .producer = self->producer.id,
+        .number = self->producer.epoch << HOT_EPOCH_SHIFT | next->number,
+        .oldest = LIST_PEEK(&self->sent, struct chained, link)->number,
+        .after = next->number > 1 ? next->number - 1 : UINT32_MAX,
+    };
+    gateway_publish_copy(&self->call, SESSION_CORR_OWN, fields)->note =
         mem_copy(&next, sizeof(struct chained *));
 }
 

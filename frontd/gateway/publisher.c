@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 
 #include "frontd/gateway/chains.h"
+#include "frontd/gateway/publish.h"
 
 enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 128 };
 enum { TRIAL_RECORDS = 1000, TRIAL_PAYLOAD_MAX = 16 << 10 };
@@ -184,7 +185,6 @@ static bool is_trial(const struct batch *batch)
 
 static void batch_ask(struct batch *batch)
 {
-    LOCAL_BUF(body);
     struct item item;
     bool is_conditional = batch->kind == KIND_CONDITIONAL;
     uint32_t field = batch->count == 1 ? EXPECT__KEY_OFFSET : EXPECT__KEY_OFFSETS;
@@ -198,12 +198,14 @@ static void batch_ask(struct batch *batch)
         chains_add(batch->of->chains, &batch->chained);
         return;
     }
-    VIEW_WRITE(&body, publish, WITH(stream, buf_span(&batch->stream)), WITH(atomic, is_conditional),
-               .expect = buf_span(&batch->expect), .batch = buf_span(&batch->records));
+    const struct publish_view fields = {.stream = buf_span(&batch->stream),
+                                        .batch = buf_span(&batch->records),
+                                        .expect = buf_span(&batch->expect),
+                                        WITH(atomic, is_conditional)};
+    (void) gateway_publish_copy(&batch->call, 0, fields); /* it needs no note */
     if (!is_trial(batch)) {
         buf_release(&batch->records);
     }
-    (void) gateway_ask(&batch->call, 0, 0, BODY(PUBLISH), buf_span(&body)); /* it needs no note */
 }
 
 static void batches_send(struct gateway_publisher *self, struct list *batches)

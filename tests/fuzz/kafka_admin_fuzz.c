@@ -106,11 +106,16 @@ void gateway_begin_owned(struct buf *body)
     INVARIANT(body->size == 0);
 }
 
-void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
-                     kafka_answer_fn *answer, void *ud)
+struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint64_t marks, uint32_t type,
+                                        struct buf *body)
 {
-    kafka_ask(call, type, buf_span(body), answer, ud);
+    static struct gateway_frame frame;
+    struct publish_view publish;
+    INVARIANT(call != NULL && marks == 0 && type == BODY(PUBLISH));
+    INVARIANT(publish_view_check(buf_span(body), &publish) == 0 && publish.stream.size != 0);
     buf_release(body);
+    frame = (struct gateway_frame){.type = type};
+    return &frame;
 }
 
 struct gateway_call *kafka_inner(struct kafka_call *call)

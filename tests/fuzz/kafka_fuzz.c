@@ -35,9 +35,9 @@ static int64_t produce(struct span sent, size_t bytes_max, bool may_pack, struct
         .rules = {bytes_max, UINT64_MAX, .times.last_ms = UINT64_MAX, .may_pack = may_pack}};
     INVARIANT(kafka_convert(&conversion, bytes_max / 16) || kafka_convert(&conversion, bytes_max));
     INVARIANT(conversion.error == KAFKA_OK ||
-              (conversion.batch.problem != NULL && conversion.publish.size == 0));
+              (conversion.batch.problem != NULL && conversion.publish.bytes.size == 0));
     INVARIANT(conversion.plain_bytes <= bytes_max);
-    buf_set(stored, publish_view(buf_span(&conversion.publish)).batch);
+    buf_set(stored, buf_span(&conversion.publish.bytes));
     kafka_conversion_release(&conversion);
     return conversion.error == KAFKA_OK ? conversion.batch.count : 0;
 }

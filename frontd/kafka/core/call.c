@@ -22,12 +22,9 @@ static void note_frame(struct kafka_call *call, struct gateway_frame *frame, str
     struct note *note = frame->note =
         mem_copy(&(struct note){answer, ud, .call = self}, sizeof(*note));
     uint32_t type = frame->type;
-    static_assert(PUBLISH__STREAM == READ__STREAM && GROUP_CONTROL__STREAM == READ__STREAM &&
-                      TRANSACT__STREAM == READ__STREAM,
-                  "");
+    static_assert(GROUP_CONTROL__STREAM == READ__STREAM && TRANSACT__STREAM == READ__STREAM, "");
     if (!kafka_is_in_cluster(call->frontd) ||
-        (type != BODY(PUBLISH) && type != BODY(READ) && type != BODY(GROUP_CONTROL) &&
-         type != BODY(TRANSACT))) {
+        (type != BODY(READ) && type != BODY(GROUP_CONTROL) && type != BODY(TRANSACT))) {
         return;
     }
     const struct catalog_stream *stream = catalog_find_stream(
@@ -42,14 +39,6 @@ void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_a
                void *ud)
 {
     note_frame(call, gateway_ask(&open_call_of(call)->inner, 0, 0, type, body), body, answer, ud);
-}
-
-void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
-                     kafka_answer_fn *answer, void *ud)
-{
-    struct span bytes = span_after(buf_span(body), FRAME_HEAD_SIZE_MAX); /* they do not move */
-    note_frame(call, gateway_ask_owned(&open_call_of(call)->inner, 0, type, body), bytes, answer,
-               ud);
 }
 
 void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span body,

@@ -121,7 +121,7 @@ struct kafka_consumers {
 };
 /* Where the connection keeps it; NULL at first. */
 struct kafka_consumers **kafka_consumers_of(const struct kafka_call *call);
-/* For the functions of gateway/consumer.h. Pass their frame to kafka_await at once. */
+/* For the functions in frontd/gateway. Pass their frame to kafka_await at once. */
 struct gateway_call *kafka_inner(struct kafka_call *call);
 /* Treat the frame like one of kafka_ask. It fails early if `stream` has no leader. */
 void kafka_await(struct kafka_call *call, struct gateway_frame *frame, const struct uuid *stream,

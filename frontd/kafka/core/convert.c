@@ -11,7 +11,7 @@
 #include "frontd/kafka/core/old_records.h"
 #include "frontd/kafka/core/timer_records.h"
 
-enum { NUMBER_SIZE = 4, OTHER_FIELDS_BYTES = 128 };
+enum { NUMBER_SIZE = 4 };
 
 static void refuse(struct kafka_conversion *self, enum kafka_error error, const char *problem)
 {
@@ -31,18 +31,18 @@ static bool append_packed(struct kafka_conversion *self, size_t size_max, struct
     const struct kafka_rules *rules = &self->rules;
     const struct packed_source *source = &self->batch.source;
     struct packed_summary summary;
-    size_t begin = self->publish.size;
+    size_t begin = self->publish.bytes.size;
     if (!rules->may_pack || rules->too_large != NULL || rules->marks_times ||
         rules->compresses_anew || source->codec == PACKED_NONE ||
         source->records.size < PACKED_BYTES_MIN ||
-        !packed_make(source, self->sent.size, size_max, room, &self->publish)) {
+        !packed_make(source, self->sent.size, size_max, room, &self->publish.bytes)) {
         return false;
     }
-    if (!packed_read(span_after(buf_span(&self->publish), begin), &summary) ||
+    if (!packed_read(span_after(buf_span(&self->publish.bytes), begin), &summary) ||
         summary.largest > rules->record_bytes_max ||
         (rules->needs_keys && summary.keys != summary.count) ||
         !allows_time(rules, summary.min_ms) || !allows_time(rules, summary.max_ms)) {
-        self->publish.size = begin;
+        self->publish.bytes.size = begin;
         return false;
     }
     self->plain_bytes = max_u64(summary.plain_bytes, summary.kafka_bytes);
@@ -96,7 +96,7 @@ static void check_records(struct kafka_conversion *self, struct span records)
  * compressed. */
 static void share_size(struct kafka_conversion *self, size_t begin, struct buf *room)
 {
-    struct span records = span_after(buf_span(&self->publish), begin);
+    struct span records = span_after(buf_span(&self->publish.bytes), begin);
     uint64_t size = room->size != 0 ? self->sent.size : UINT64_MAX;
     if (self->rules.compresses_anew) {
         size = min_u64(size, kafka_size_estimate(records));
@@ -107,15 +107,15 @@ static void share_size(struct kafka_conversion *self, size_t begin, struct buf *
     buf_reset(room);
     record_sizes_share(records, size, room);
     if (room->size <= self->rules.bytes_max) {
-        self->publish.size = begin;
-        buf_append(&self->publish, buf_span(room));
+        self->publish.bytes.size = begin;
+        buf_append(&self->publish.bytes, buf_span(room));
     }
 }
 
 /* Replace the records from `begin` on. */
 static void make_timers(struct kafka_conversion *self, size_t begin)
 {
-    struct span records = span_after(buf_span(&self->publish), begin);
+    struct span records = span_after(buf_span(&self->publish.bytes), begin);
     struct batch_record record;
     LOCAL_BUF(timers);
     if (self->batch.is_transactional) {
@@ -129,8 +129,8 @@ static void make_timers(struct kafka_conversion *self, size_t begin)
             refuse(self, KAFKA_MESSAGE_TOO_LARGE, "the batch has too many timers");
         }
     }
-    self->publish.size = begin;
-    buf_append(&self->publish, buf_span(&timers));
+    self->publish.bytes.size = begin;
+    buf_append(&self->publish.bytes, buf_span(&timers));
 }
 
 static void finish_plain(struct kafka_conversion *self, size_t begin, struct buf *room)
@@ -139,9 +139,9 @@ static void finish_plain(struct kafka_conversion *self, size_t begin, struct buf
     struct batch_summary summary;
     uint32_t wrong = 0;
     if (rules->marks_times) {
-        kafka_records_mark(&self->publish, begin, rules->shows_stored_time);
+        kafka_records_mark(&self->publish.bytes, begin, rules->shows_stored_time);
     }
-    struct span records = span_after(buf_span(&self->publish), begin);
+    struct span records = span_after(buf_span(&self->publish.bytes), begin);
     if (rules->too_large != NULL && batch_check(records, &rules->native, &summary, &wrong) != 0) {
         refuse(self, KAFKA_MESSAGE_TOO_LARGE, rules->too_large);
     } else if (rules->needs_keys || rules->refuses_timers || rules->times.last_ms != UINT64_MAX ||
@@ -162,7 +162,7 @@ static enum kafka_error append_records(struct kafka_conversion *self, size_t siz
 {
     struct kafka_batch *batch = &self->batch;
     if (self->rules.may_be_old && kafka_records_are_old(self->sent)) {
-        return kafka_old_records_read(self->sent, size_max, room, &self->publish, batch);
+        return kafka_old_records_read(self->sent, size_max, room, &self->publish.bytes, batch);
     }
     enum kafka_error error = kafka_records_open(self->sent, batch);
     self->is_packed = error == KAFKA_OK && append_packed(self, size_max, room);
@@ -170,20 +170,16 @@ static enum kafka_error append_records(struct kafka_conversion *self, size_t siz
         return error;
     }
     return kafka_records_error(
-        packed_convert(&batch->source, size_max, room, &self->publish, &batch->problem));
+        packed_convert(&batch->source, size_max, room, &self->publish.bytes, &batch->problem));
 }
 
 bool kafka_convert(struct kafka_conversion *self, size_t room_bytes)
 {
     LOCAL_BUF(room);
-    struct buf *out = &self->publish;
+    struct buf *out = &self->publish.bytes;
     size_t size_max = min_u64(room_bytes, self->rules.bytes_max);
-    size_t likely = min_u64(self->sent.size, size_max);
-    size_t before = out->size;
-    (void) buf_reserve(out,
-                       likely + likely / 16 + OTHER_FIELDS_BYTES); /* so that it seldom moves */
-    size_t field = kafka_begin_sized(out, PUBLISH__BATCH, likely);
     size_t begin = out->size;
+    gateway_publish_reserve(&self->publish, min_u64(self->sent.size, size_max));
     self->error = append_records(self, size_max, &room);
     bool has_room = self->error != KAFKA_MESSAGE_TOO_LARGE || size_max == self->rules.bytes_max;
     if (self->error != KAFKA_OK) {
@@ -192,11 +188,9 @@ bool kafka_convert(struct kafka_conversion *self, size_t room_bytes)
         finish_plain(self, begin, &room);
         self->plain_bytes = max_u64(out->size - begin, room.size);
     }
-    if (self->error == KAFKA_OK) {
-        kafka_end_sized(out, field, likely);
-    } else { /* a batch that waits for room must hold none */
+    if (self->error != KAFKA_OK) { /* a batch that waits for room must hold none */
         struct buf start = {0};
-        buf_append(&start, span_make(out->data, before));
+        buf_append(&start, span_make(out->data, begin));
         buf_release(out);
         *out = start;
     }
@@ -205,7 +199,7 @@ bool kafka_convert(struct kafka_conversion *self, size_t room_bytes)
 
 void kafka_conversion_release(struct kafka_conversion *self)
 {
-    buf_release(&self->publish);
+    buf_release(&self->publish.bytes);
     buf_release(&self->bad_records);
     buf_release(&self->problem);
 }

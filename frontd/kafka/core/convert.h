@@ -3,6 +3,7 @@
 #ifndef FRONTD_KAFKA_CORE_CONVERT_H
 #define FRONTD_KAFKA_CORE_CONVERT_H
 
+#include "frontd/gateway/publish.h"
 #include "frontd/kafka/core/records.h"
 
 enum { KAFKA_NAMED_MAX = 1000 }; /* refused records that one reply names */
@@ -32,7 +33,8 @@ struct kafka_rules {
 struct kafka_conversion {
     struct span sent;
     struct kafka_rules rules;
-    struct buf publish; /* it gets the field `batch`, unless there is an error */
+    struct gateway_publish publish; /* it gets the records, unless there is an error */
+    struct uuid stream_id;
     struct kafka_batch batch;
     enum kafka_error error;
     struct buf bad_records; /* the numbers of the first refused ones, as I32 */

@@ -109,8 +109,6 @@ static void take_settings(struct kafka_partition *partition, const struct catalo
         (kafka_policy_bits(label_of(lines, "kafka.config.cleanup.policy")) & 1) != 0;
 }
 
-static_assert(PUBLISH__STREAM == READ__STREAM, "kafka_partition_begin writes both");
-
 const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions *self,
                                                    struct kafka_call *call,
                                                    struct kafka_partition *partition)

@@ -76,8 +76,8 @@ struct kafka_partitions *kafka_partitions_for(struct kafka_call *call, kafka_par
 void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_call *call,
                             kafka_partition_fn *write);
 
-/* Find the partition's stream, and begin the body of a Publish or Read for it in the scratch
- * buffer. Returns NULL, with partition->error set, if there is none. */
+/* Find the partition's stream, and begin the body of a Read for it in the scratch buffer.
+ * Returns NULL, with partition->error set, if there is none. */
 const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions *self,
                                                    struct kafka_call *call,
                                                    struct kafka_partition *partition);

@@ -152,9 +152,6 @@ enum { KAFKA_LARGE_BYTES = 2 << 20 };
 bool kafka_has_room_for_large(const struct kafka_call *call);
 /* The call has so many bytes of records now. They count until it ends, if they are large. */
 void kafka_hold_large(struct kafka_call *call, size_t bytes);
-/* Like kafka_ask, but takes a body that was begun with gateway_begin_owned. */
-void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
-                     kafka_answer_fn *answer, void *ud);
 /* Like kafka_ask, but the answer comes from kafka_signal, with the number that is returned. */
 uint64_t kafka_expect(struct kafka_call *call, kafka_answer_fn *answer, void *ud);
 /* Does nothing if no call expects this number. */

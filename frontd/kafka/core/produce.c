@@ -80,27 +80,28 @@ static bool open_batch(struct kafka_call *call, struct kafka_partition *partitio
     return result == 1;
 }
 
-static void append_numbers(struct buf *body, const struct kafka_batch *batch, bool is_oldest)
+/* The fields by which the stream recognises a repeated or a missing batch. */
+static struct publish_view numbers_of(const struct kafka_batch *batch, bool is_oldest)
 {
     uint64_t after = number_of(batch->sequence);
     uint64_t number = number_of(batch->sequence + batch->count);
-    VIEW_WRITE(body, publish, WITH(producer, (uint64_t) batch->producer | UINT64_C(1) << 63),
-               WITH(number, (uint64_t) batch->epoch << HOT_EPOCH_SHIFT | number),
-               WITH(oldest, is_oldest ? number : after), WITH(after, after),
-               .transactional = batch->is_transactional);
+    return (struct publish_view){.producer = (uint64_t) batch->producer | UINT64_C(1) << 63,
+                                 .number = (uint64_t) batch->epoch << HOT_EPOCH_SHIFT | number,
+                                 .oldest = is_oldest ? number : after,
+                                 .after = after,
+                                 .transactional = batch->is_transactional};
 }
 
-/* The stream then checks that the producer has this ID. Without one, a batch could enter any
- * transaction, so only an operator without rules may leave it out. */
-static bool append_transactional_id(const struct kafka_call *call, struct buf *body)
+/* May the client write to the request's transaction? The stream checks that the producer has the
+ * transactional ID. Without an ID, a batch could enter any transaction, so only an operator without
+ * rules may leave the ID out. */
+static bool may_transact(const struct kafka_call *call)
 {
     const struct produce *self = call->state;
     const struct identity *who = &call->session->who;
-    LOCAL_BUF(key);
     if (self->transactional_id.size == 0) {
         return (who->verbs & ACCESS_OPERATE) != 0 && who->rules == NULL;
     }
-    VIEW_WRITE(body, publish, .transaction_id = kafka_txn_key(self->transactional_id, &key));
     return kafka_allows(call, NEED_TRANSACT, self->transactional_id);
 }
 
@@ -193,9 +194,9 @@ static uint64_t prepare(struct kafka_call *call, struct kafka_partition *partiti
     conversion->rules = kafka_rules_of(call, stream, partition);
     if (stream != NULL) {
         check_replicas(call, stream, partition);
-        gateway_begin_owned(&conversion->publish);
-        buf_append(&conversion->publish, buf_span(&call->kafka->scratch));
-        kafka_call_count(call, conversion->publish.size);
+        conversion->stream_id = stream->id;
+        gateway_publish_begin(&conversion->publish, stream->name, partition->records.size);
+        kafka_call_count(call, conversion->publish.bytes.size);
     }
     bool is_slow = kafka_records_codec(partition->records) != PACKED_NONE ||
                    conversion->rules.may_be_old || conversion->rules.compresses_anew ||
@@ -203,13 +204,15 @@ static uint64_t prepare(struct kafka_call *call, struct kafka_partition *partiti
     return partition->records.size * (is_slow ? CODEC_COST : 1);
 }
 
+/* Send the converted batch to its stream, or set the partition's error. */
 static void publish(struct kafka_call *call, struct kafka_partition *partition,
                     struct kafka_conversion *conversion)
 {
     const struct produce *self = call->state;
     const struct kafka_batch *batch = &conversion->batch;
+    struct publish_view fields = {0};
     if ((batch->producer | batch->epoch | batch->sequence) >= 0 && batch->count > 0) {
-        append_numbers(&conversion->publish, batch, open_batch(call, partition, batch));
+        fields = numbers_of(batch, open_batch(call, partition, batch));
     }
     if (partition->error != KAFKA_OK || self->must_close) {
         return;
@@ -218,10 +221,15 @@ static void publish(struct kafka_call *call, struct kafka_partition *partition,
         partition->error = conversion->error;
         partition->problem = kafka_keep(call, span_of(batch->problem));
         name_bad_records(call, partition, buf_span(&conversion->bad_records));
-    } else if (batch->is_transactional && !append_transactional_id(call, &conversion->publish)) {
+    } else if (batch->is_transactional && !may_transact(call)) {
         partition->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     } else {
-        kafka_ask_owned(call, BODY(PUBLISH), &conversion->publish, on_published, partition);
+        LOCAL_BUF(key);
+        if (batch->is_transactional) {
+            fields.transaction_id = kafka_txn_key(self->transactional_id, &key);
+        }
+        kafka_await(call, gateway_publish_ask(&conversion->publish, kafka_inner(call), 0, &fields),
+                    &conversion->stream_id, on_published, partition);
     }
 }
 

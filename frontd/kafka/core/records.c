@@ -8,6 +8,7 @@
 #include "common/wire/fields.h"
 
 #include "frontd/kafka/core/codec.h"
+#include "frontd/gateway/publish.h"
 
 enum {
     FORMAT = 2,
@@ -26,28 +27,6 @@ enum {
 };
 
 /* --- from Kafka --- */
-
-size_t kafka_begin_sized(struct buf *out, uint32_t number, size_t likely)
-{
-    size_t more = pb_varint_size(likely) - 1;
-    size_t begin = pb_begin(out, number);
-    (void) buf_reserve(out, more);
-    buf_advance(out, more);
-    return begin;
-}
-
-void kafka_end_sized(struct buf *out, size_t begin, size_t likely)
-{
-    size_t more = pb_varint_size(likely) - 1;
-    size_t size = out->size - begin - more;
-    if (pb_varint_size(size) == more + 1) {
-        (void) pb_put_varint(out->data + begin - 1, size);
-    } else {
-        memmove(out->data + begin, out->data + begin + more, size);
-        out->size -= more;
-        pb_end(out, begin);
-    }
-}
 
 enum kafka_error kafka_records_error(int error)
 {
@@ -113,14 +92,14 @@ void kafka_records_mark(struct buf *out, size_t begin, bool shows_stored_time)
     buf_append(&old, span_after(buf_span(out), begin));
     out->size = begin;
     for (struct span batch = buf_span(&old); batch_next(&batch, &record) == 1;) {
-        size_t at = kafka_begin_sized(out, RECORD_BATCH__RECORDS, record.raw.size);
+        size_t at = gateway_field_begin(out, RECORD_BATCH__RECORDS, record.raw.size);
         for (struct span from = record.raw, rest = from; pb_next(&rest, &field) == 1; from = rest) {
             if (!shows_stored_time || field.number != RECORD__EVENT_MS) { /* logd searches by it */
                 buf_append(out, span_make(from.data, from.size - rest.size));
             }
         }
         pb_append_varint(out, RECORD__SHOWS_STORED_TIME, shows_stored_time);
-        kafka_end_sized(out, at, record.raw.size);
+        gateway_field_end(out, at, record.raw.size);
     }
 }
 

@@ -61,8 +61,4 @@ struct kafka_written kafka_records_write(struct kafka_page page, struct buf *out
 void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, bool has_marker,
                              struct buf *out);
 
-/* Like pb_begin and pb_end, with room for a length near `likely`. So the bytes seldom move. */
-size_t kafka_begin_sized(struct buf *out, uint32_t number, size_t likely);
-void kafka_end_sized(struct buf *out, size_t begin, size_t likely);
-
 #endif

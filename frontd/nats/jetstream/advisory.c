@@ -10,6 +10,8 @@
 #include "common/wire/es.h"
 #include "common/wire/log.view.h"
 
+#include "frontd/gateway/publish.h"
+
 #define REMOVED_REASON "Unacknowledged message was deleted"
 
 enum { REASON_SIZE_MAX = 4096 };
@@ -162,7 +164,7 @@ void jet_advise_given_up(void *ud, const struct bus_message *message)
     }
 }
 
-/* It goes through the worker's session, so a flood slows the worker down. */
+/* The advisory goes through the worker's session, so a flood slows the worker down. */
 void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
 {
     const struct span none = {0};
@@ -179,13 +181,10 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
     struct span stream =
         jet_event_stream(jet->shared, jet->session->namespace_, buf_span(&subject));
     if (stream.size != 0) {
-        pb_append_bytes(&body, PUBLISH__STREAM, stream);
-        size_t batch = pb_begin(&body, PUBLISH__BATCH);
-        batch_append(&body, json_written(&text), none, buf_span(&subject), none);
-        pb_end(&body, batch);
-        gateway_send(jet->client, 0, SESSION_CORR_OWN | ++jet->client->corr, BODY(PUBLISH),
-                     buf_span(&body));
-        buf_reset(&body);
+        LOCAL_BUF(batch);
+        batch_append(&batch, json_written(&text), none, buf_span(&subject), none);
+        gateway_publish_send(jet->client, SESSION_CORR_OWN,
+                             (struct publish_view){.stream = stream, .batch = buf_span(&batch)});
     }
     es_append(&body, buf_span(&subject), json_written(&text), none, none, none);
     gateway_send(jet->client, 0, SESSION_CORR_OWN | ++jet->client->corr, BODY(ES_PUBLISH),
