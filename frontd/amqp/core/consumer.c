@@ -3,6 +3,7 @@
 #include "frontd/amqp/core/consumer.h"
 
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/wire/fields.h"
 
@@ -321,6 +322,7 @@ void amqp_consumers_frame(struct amqp_client *client, const struct gateway_answe
         stop(self, true);
     }
     amqp_consumer_touch(self);
+    INVARIANT_SLOW(amqp_consumer_invariant(self));
 }
 
 void amqp_consumers_check_rights(struct session *session)
@@ -351,6 +353,7 @@ static void consumer_flush(struct amqp_consumer *self)
     }
     amqp_consumer_send_verdicts(self);
     amqp_prefetch_fill(self);
+    INVARIANT_SLOW(amqp_consumer_invariant(self));
     if (self->call.next == NULL && list_is_empty(&self->call.frames)) {
         list_remove(&self->of_asking);
         if (self->member.channel == 0 && self->held == 0) {

@@ -81,6 +81,12 @@ void amqp_consumers_tick(struct amqp_channel *channel, bool is_client_gone);
 void amqp_consumers_check_rights(struct session *session);
 void amqp_consumers_free(struct amqp_channel *channel);
 
+/* --- consumer_invariant.c --- */
+
+/* Abort unless the state, the deliveries and the credit fit together. Call it between two events,
+ * through INVARIANT_SLOW. Returns true. */
+bool amqp_consumer_invariant(const struct amqp_consumer *self);
+
 /* --- consume.c --- */
 
 gateway_step_fn amqp_consume;

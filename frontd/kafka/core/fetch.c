@@ -6,6 +6,25 @@
 #include "frontd/kafka/core/libraries.h"
 #include "frontd/kafka/core/records.h"
 
+static const struct sm_state fetch_states[] = {
+    [FETCH_PLANS] = {"plans", SM_TO(FETCH_READS) | SM_TO(FETCH_AWAITS_BUDGET) |
+                                  SM_TO(FETCH_AWAITS_RECORDS) | SM_TO(FETCH_AWAITS_MEMORY) |
+                                  SM_TO(FETCH_REPLIED)},
+    [FETCH_READS] = {"reads", SM_TO(FETCH_READS) | SM_TO(FETCH_PLANS) | SM_TO(FETCH_REPLIED)},
+    [FETCH_AWAITS_BUDGET] = {"awaits budget", SM_TO(FETCH_PLANS)},
+    [FETCH_AWAITS_RECORDS] = {"awaits records", SM_TO(FETCH_PLANS)},
+    [FETCH_AWAITS_MEMORY] = {"awaits memory", SM_TO(FETCH_PLANS)},
+    [FETCH_REPLIED] = {"replied", 0},
+};
+
+/* Change the state, and start the timer. */
+static void fetch_wait(struct kafka_call *call, enum fetch_state state, uint64_t wait_ms)
+{
+    struct fetch *self = call->state;
+    sm_move(&self->sm, state);
+    loop_timer_start(call->frontd->loop, &self->claim.timer, wait_ms);
+}
+
 static void fetch_end(struct kafka_call *call)
 {
     struct fetch *self = call->state;
@@ -61,7 +80,7 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
 
 static void fetch_reply(struct kafka_call *call, enum kafka_error error)
 {
-    const struct fetch *self = call->state;
+    struct fetch *self = call->state;
     INVARIANT(self->counted_bytes == 0);
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error, .since = 7),
                 PUT(I32, self->session_id, .since = 7));
@@ -72,6 +91,7 @@ static void fetch_reply(struct kafka_call *call, enum kafka_error error)
     kafka_partitions_write(&self->partitions, call, write_page);
     kafka_reply(call);
     fetch_ahead_begin(call);
+    sm_move(&self->sm, FETCH_REPLIED);
 }
 
 /* All partitions are read: reply, or wait for records. */
@@ -88,11 +108,11 @@ static void fetch_decide(struct kafka_call *call)
         } else if (self->bytes != 0) {
             fetch_begin_counting(call);
         }
-        self->is_waiting = true;
+        sm_move(&self->sm, FETCH_AWAITS_RECORDS);
         wheel_add(loop_wheel(loop), &self->claim.timer, self->wake_ms);
     } else if (may_wait && self->lacks_room) { /* or the client would ask again at once */
         self->until_ms = 0;
-        loop_timer_start(loop, &self->claim.timer, RETRY_MS);
+        fetch_wait(call, FETCH_AWAITS_MEMORY, RETRY_MS);
     } else {
         fetch_reply(call, KAFKA_OK);
     }
@@ -140,6 +160,7 @@ void fetch_sort_unread(struct fetch *self)
 
 static void round_done(struct kafka_call *call);
 
+/* Send the Reads of the next round. If no partition is left to read, wait or reply. */
 static void fetch_round(struct kafka_call *call)
 {
     struct fetch *self = call->state;
@@ -156,20 +177,20 @@ static void fetch_round(struct kafka_call *call)
             fetch_needs_no_read(call, partition)) {
             self->has_news |= partition->error != KAFKA_OK;
         } else if (fetch_ask_partition(call, partition, &expected)) {
-            self->is_reading = true;
+            sm_move(&self->sm, FETCH_READS);
             reads++;
         } else {
             list_push_front(&self->unread, node);
-            if (!self->is_reading && !self->is_full) {
-                return; /* the budget starts the timer */
+            if (reads == 0 && !self->is_full) {
+                sm_move(&self->sm, FETCH_AWAITS_BUDGET);
+                return;
             }
             break;
         }
     }
     fetch_budget_set(call->kafka, &self->claim, expected);
-    if (self->is_reading || !list_is_empty(&self->unread)) {
-        self->is_reading = true;
-        loop_timer_start(call->frontd->loop, &self->claim.timer, SLOW_MS);
+    if (self->sm.state == FETCH_READS || !list_is_empty(&self->unread)) {
+        fetch_wait(call, FETCH_READS, SLOW_MS);
         kafka_then(call, round_done);
     } else {
         fetch_decide(call);
@@ -179,39 +200,64 @@ static void fetch_round(struct kafka_call *call)
 static void round_done(struct kafka_call *call)
 {
     struct fetch *self = call->state;
-    self->is_reading = false;
+    sm_move(&self->sm, FETCH_PLANS);
     fetch_budget_set(call->kafka, &self->claim, self->bytes);
     wheel_cancel(loop_wheel(call->frontd->loop), &self->claim.timer);
     fetch_round(call);
+    INVARIANT_SLOW(fetch_invariant(self));
+}
+
+/* Give the budget of the missing pages to other Fetches. */
+static void round_is_slow(struct kafka_call *call)
+{
+    struct fetch *self = call->state;
+    self->is_slow = true;
+    fetch_budget_set(call->kafka, &self->claim, self->bytes);
+    if (self->bytes != 0 && !fetch_budget_has_room(call->kafka)) {
+        fetch_reply(call, KAFKA_OK); /* or its pages would keep other Fetches waiting */
+    } else {
+        fetch_wait(call, FETCH_READS, SLOW_MS);
+    }
+}
+
+/* Make the partitions whose ends have moved unread again. */
+static void take_woken(struct fetch *self)
+{
+    self->is_admitted = self->is_slow = false;
+    self->wake_ms = self->until_ms;
+    self->unread_count = 0;
+    list_take_all(&self->unread, &self->woken);
 }
 
 static void fetch_on_timer(struct wheel_timer *timer, void *ud)
 {
     struct kafka_call *call = ud;
     struct fetch *self = call->state;
-    if (self->is_reading) {
-        self->is_slow = true;
-        fetch_budget_set(call->kafka, &self->claim, self->bytes);
-        if (self->bytes != 0 && !fetch_budget_has_room(call->kafka)) {
-            fetch_reply(call, KAFKA_OK); /* or its pages would keep other Fetches waiting */
-        } else {
-            loop_timer_start(call->frontd->loop, timer, SLOW_MS);
-        }
-        return;
+    (void) timer;
+    INVARIANT_SLOW(fetch_invariant(self));
+    switch ((enum fetch_state) self->sm.state) {
+    case FETCH_READS:
+        round_is_slow(call);
+        break;
+    case FETCH_AWAITS_RECORDS:
+        take_woken(self);
+        /* fall through */
+    case FETCH_AWAITS_BUDGET:
+    case FETCH_AWAITS_MEMORY:
+        sm_move(&self->sm, FETCH_PLANS);
+        fetch_round(call);
+        break;
+    case FETCH_PLANS:
+    case FETCH_REPLIED:
+        break;
     }
-    if (self->is_waiting) {
-        self->is_waiting = self->is_admitted = self->is_slow = false;
-        self->wake_ms = self->until_ms;
-        self->unread_count = 0;
-        list_take_all(&self->unread, &self->woken);
-    }
-    fetch_round(call);
+    INVARIANT_SLOW(fetch_invariant(self));
 }
 
 void kafka_fetch_end_wait(struct kafka_call *call)
 {
     struct fetch *self = call->state;
-    if (call->on_end == fetch_end && self->is_waiting) {
+    if (call->on_end == fetch_end && self->sm.state == FETCH_AWAITS_RECORDS) {
         self->until_ms = self->wake_ms = 0;
         loop_timer_start(call->frontd->loop, &self->claim.timer, 0);
     }
@@ -258,6 +304,7 @@ void kafka_fetch(struct kafka_call *call)
     int64_t bytes_max = INT32_MAX;
     int64_t session_id = 0;
     int64_t session_epoch = -1;
+    sm_init(&self->sm, "fetch", fetch_states, FETCH_PLANS);
     KAFKA_READ(&call->in, SKIP(I32, .before = 15), GET(I32, &wait_ms), GET(I32, &bytes_min),
                GET(I32, &bytes_max, .since = 3), GET(I8, &self->isolation, .since = 4),
                GET(I32, &session_id, .since = 7), GET(I32, &session_epoch, .since = 7));
@@ -297,5 +344,6 @@ void kafka_fetch(struct kafka_call *call)
         kafka_reply(call);
     } else {
         fetch_round(call);
+        INVARIANT_SLOW(fetch_invariant(self));
     }
 }

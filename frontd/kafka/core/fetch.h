@@ -8,9 +8,13 @@
  *    ^  |
  *    |  '--at its end--> waits --the end moves--> woken --.
  *    '------------- while the reply has no records -------'
+ *
+ * The Fetch as a whole has one state, which also says what its one timer means.
  */
 #ifndef FRONTD_KAFKA_CORE_FETCH_H
 #define FRONTD_KAFKA_CORE_FETCH_H
+
+#include "common/base/sm.h"
 
 #include "frontd/kafka/core/partitions.h"
 #include "frontd/kafka/core/private.h"
@@ -66,7 +70,18 @@ struct fetch_page {
     struct kafka_written written;
 };
 
+/* A Fetch leaves FETCH_PLANS within the same step, and returns there from each of the next four. */
+enum fetch_state {
+    FETCH_PLANS,          /* it chooses the Reads of a round, or decides to wait or reply */
+    FETCH_READS,          /* a round is open; the timer says that the round is slow */
+    FETCH_AWAITS_BUDGET,  /* in the queue of fetch_budget.h, which starts the timer */
+    FETCH_AWAITS_RECORDS, /* the timer says that an end has moved, or that the wait is over */
+    FETCH_AWAITS_MEMORY,  /* a large page has found no room; the timer ends a pause */
+    FETCH_REPLIED,
+};
+
 struct fetch {
+    struct sm sm; /* enum fetch_state */
     struct kafka_partitions partitions;
     struct list unprobed; /* partitions, by the links of their waiters */
     struct list unread;
@@ -85,8 +100,6 @@ struct fetch {
     bool takes_turns;   /* the gateway chooses the order of the partitions */
     bool is_admitted;   /* by the budget */
     bool has_dropped;   /* a page, which it reads again when it is admitted */
-    bool is_reading;    /* a round is open */
-    bool is_waiting;    /* for records */
     bool is_slow;
     bool is_full;
     bool has_news; /* an error, or offsets that the client should get now */
@@ -104,8 +117,14 @@ static inline bool fetch_has_jumped(const struct kafka_partition *partition)
 /* --- fetch.c --- */
 void fetch_sort_unread(struct fetch *self);
 
+/* --- fetch_invariant.c --- */
+/* Abort unless the state, the pages and the budget fit together. Call it between two steps, through
+ * INVARIANT_SLOW. Returns true. */
+bool fetch_invariant(const struct fetch *self);
+
 /* --- fetch_ahead.c --- */
-/* The reply is written: read ahead, if the client is quick and behind. It uses up the Fetch. */
+/* Read ahead if the client is quick and behind. Call it when the reply is written, before the state
+ * changes. It reuses the Fetch's partitions and lists. */
 void fetch_ahead_begin(struct kafka_call *call);
 /* Name the partition's page, if one fits, in the Read that was begun. Returns false if the page is
  * still on its way: then send no Read until `again` is called. */

@@ -117,7 +117,7 @@ void fetch_ahead_begin(struct kafka_call *call)
     client->large_reply_ms = now_ms;
     /* Only with `takes_turns` is it known which partitions come next. */
     if (!self->takes_turns || now_ms > before_ms + SLOW_MS || now_ms < client->ahead_from_ms ||
-        self->is_reading || client->is_leaving || call->in.version < 4) {
+        self->sm.state == FETCH_READS || client->is_leaving || call->in.version < 4) {
         return;
     }
     list_behind(call);

@@ -75,7 +75,7 @@ void fetch_wake(struct end_waiter *waiter, bool has_moved)
     uint64_t pause_ms = self->counted_bytes != 0 ? COUNT_MS : 0;
     list_push_back(&self->woken, &waiter->link);
     self->wake_ms = min_u64(self->wake_ms, loop_now_ms(loop) + (has_moved ? pause_ms : RETRY_MS));
-    if (self->is_waiting) {
+    if (self->sm.state == FETCH_AWAITS_RECORDS) {
         wheel_add(loop_wheel(loop), &self->claim.timer, self->wake_ms);
     }
 }

@@ -225,7 +225,7 @@ bool fetch_ask_partition(struct kafka_call *call, struct kafka_partition *partit
     bool fits = *expected == 0 || *expected + likely <= self->bytes_max;
     bool needs_budget =
         !self->is_admitted && (self->has_dropped || *expected + likely > SMALL_BYTES);
-    if (self->bytes != 0 && !self->is_reading && (!fits || self->is_slow)) {
+    if (self->bytes != 0 && self->sm.state != FETCH_READS && (!fits || self->is_slow)) {
         self->is_full = true;
     }
     if (is_out_of_range(partition)) { /* the client needs the error, even in a full reply */

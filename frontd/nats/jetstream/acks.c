@@ -2,6 +2,7 @@
  * describes the tag in an acknowledgement's subject. */
 #include "frontd/nats/jetstream/member.h"
 
+#include "common/base/invariant.h"
 #include "common/base/str.h"
 
 /* An acknowledgement holds up its connection until its member is attached, at most for ATTACH_MS.
@@ -81,5 +82,6 @@ bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *me
     if (jet_ack_apply(self, numbers, word, more, message->reply)) {
         jet_pull_request(jet, key, message->reply, more);
     }
+    INVARIANT_SLOW(jet_member_invariant(hash_get(jet->members, key)));
     return true;
 }

@@ -3,6 +3,7 @@
 
 #include "common/base/causes.h"
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 
@@ -50,6 +51,7 @@ void jet_call_leave(struct jet_call *call)
         jet_advise_member(member, CATALOG_CREATED);
         jet_member_wake(member);
     }
+    INVARIANT_SLOW(jet_member_invariant(member));
     buf_release(&call->reply);
     buf_release(&call->stream);
     buf_release(&call->group);

@@ -1,6 +1,7 @@
 /* jetstream: see the header. Passes each message and frame to the file that handles it. */
 #include "frontd/nats/jetstream/member.h"
 
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
@@ -30,6 +31,7 @@ void jet_output(struct jet *self, const struct gateway_answer *frame)
     struct jet_member *member = jet_member_at(self, frame->channel);
     if (member != NULL) {
         jet_member_output(member, frame);
+        INVARIANT_SLOW(jet_member_invariant(jet_member_at(self, frame->channel)));
     }
     if (!list_is_empty(&self->acking)) {
         gateway_wake(self->client);

@@ -3,6 +3,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 
@@ -299,6 +300,7 @@ static uint64_t channel_check(struct jet_member *self)
 void jet_member_run(struct jet_member *self)
 {
     struct jet *jet = self->jet;
+    INVARIANT_SLOW(jet_member_invariant(self));
     if (self->is_new) {
         return;
     }
@@ -327,10 +329,11 @@ void jet_member_run(struct jet_member *self)
     if (due_ms != UINT64_MAX) {
         wheel_add(loop_wheel(jet->frontd->loop), &self->timer, due_ms);
     }
+    INVARIANT_SLOW(jet_member_invariant(self));
 }
 
-/* An older logd waits if the next record exceeds the Pull's remaining bytes. So the Pull is ended
- * before that can happen. */
+/* Pass a Deliver on to the client. End the Pull early if messages must go back, or if the next
+ * record may exceed the Pull's remaining bytes. */
 static void delivered(struct jet_member *self, const struct gateway_answer *answer)
 {
     struct deliver_view deliver = deliver_view(answer->body);

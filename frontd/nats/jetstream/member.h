@@ -269,6 +269,11 @@ void jet_member_run(struct jet_member *self);
 void jet_member_output(struct jet_member *self, const struct gateway_answer *answer);
 void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json);
 
+/* --- member_invariant.c --- */
+/* Abort unless the state, the pulls and the acknowledgements fit together. Call it between two
+ * events, through INVARIANT_SLOW. `self` may be NULL. Returns true. */
+bool jet_member_invariant(const struct jet_member *self);
+
 /* --- acks.c --- */
 /* `subject` is what follows "$JS.ACK." or "$JS.FC.". Returns false if the input must wait. */
 bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *message);
