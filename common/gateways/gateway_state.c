@@ -136,16 +136,6 @@ bool gateway_state_is_given(const struct gateway_state *self)
            self->has_kept_while_delayed;
 }
 
-bool gateway_state_needs_fields(const struct gateway_state *self)
-{
-    for (struct span rest = self->settings; !self->is_in_labels && rest.size != 0;) {
-        if (span_begins_with(str_take(&rest, '\n'), span_of(GATEWAY_AMQP_PREFIX))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Labels may name only some of the settings, in any order. */
 static bool settings_differ(const struct gateway_state *self, const struct gateway_state *other)
 {

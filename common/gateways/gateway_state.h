@@ -51,8 +51,6 @@ struct span gateway_setting(enum gateway_kind kind, struct span spec, const char
 
 /* Does the state give more than the user's labels? */
 bool gateway_state_is_given(const struct gateway_state *self);
-/* Has it a line that labels cannot hold? */
-bool gateway_state_needs_fields(const struct gateway_state *self);
 /* Return the name of the first field that `self` gives with another value than `other`, or NULL. */
 const char *gateway_state_difference(const struct gateway_state *self,
                                      const struct gateway_state *other);

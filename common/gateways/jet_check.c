@@ -25,23 +25,6 @@ static bool is_other_name(struct span given, struct span name)
     return given.size != 0 && !span_equal(given, name);
 }
 
-const char *jet_setting_of_level_5(const struct jet_object *config)
-{
-    struct span sampling = jet_text(config, "sample_freq");
-    uint64_t percent = 0;
-    if (sampling.size != 0 && str_to_u64(str_take(&sampling, '%'), &percent) == 0 && percent != 0) {
-        return "sample_freq";
-    }
-    if (jet_flag(config, "discard_new_per_subject") &&
-        jet_number(config, "max_msgs_per_subject") > 1) {
-        return "discard_new_per_subject above 1";
-    }
-    return !jet_is_unused(jet_json(config, "consumer_limits"))      ? "consumer_limits"
-           : jet_number(config, "rate_limit_bps") != 0              ? "rate_limit_bps"
-           : span_is(jet_text(config, "replay_policy"), "original") ? "this replay_policy"
-                                                                    : NULL;
-}
-
 /* Check each setting by itself, and read the normal form. */
 static void check_values(struct jet_check *self, enum gateway_kind kind,
                          const struct jet_object *given, struct jet_object *ret_config)

@@ -25,8 +25,4 @@ void jet_check_stream(struct jet_check *self, struct jet_object *config);
 /* Also appends the configuration with the defaults of `limits` to the empty buffer `out`. */
 void jet_check_group(struct jet_check *self, struct buf *out);
 
-/* Return the name of a setting in this configuration that the catalogue has refused below level 5,
- * or NULL. Only the replay of old entries needs it. */
-const char *jet_setting_of_level_5(const struct jet_object *config);
-
 #endif

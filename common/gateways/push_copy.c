@@ -1,4 +1,4 @@
-/* push_copy: see the header. Owns nothing. Must keep the form that earlier releases send. */
+/* push_copy: see the header. Owns nothing. Must keep the form that other gateways read. */
 #include "common/gateways/push_copy.h"
 
 #include "common/base/str.h"

@@ -30,7 +30,7 @@ int64_t kafka_epoch(const struct catalog_stream *stream)
  * a younger stream, whose name an undeleted one has taken back. */
 static bool is_next_epoch(const struct kafka_partition *partition, int64_t epoch)
 {
-    return partition->epoch >= 0 && epoch == partition->epoch + 1;
+    return epoch == partition->epoch + 1;
 }
 
 bool kafka_check_epoch(struct kafka_partition *partition)

@@ -185,10 +185,8 @@ void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partiti
         self->has_news = true;
         return;
     }
-    if (partition->epoch > 0) {
-        uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
-        (void) hash64_put(open_call_of(call)->client->seen, known->seen_key, (void *) seen);
-    }
+    uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
+    (void) hash64_put(open_call_of(call)->client->seen, known->seen_key, (void *) seen);
     const struct catalog_stream *stream =
         catalog_find_stream_id(call->frontd->catalog, page.stream_id);
     bool is_at_end = fetch_is_at_end(partition);

@@ -2,24 +2,14 @@
  * first creates topics that they ask for. */
 #include "frontd/kafka/core/private.h"
 
+#include "common/access/acls.h"
+
 #include <stdlib.h>
 
 #include "frontd/kafka/core/brokers.h"
 #include "frontd/kafka/core/replicas.h"
 #include "frontd/kafka/core/topics.h"
 #include "frontd/session/auth.h"
-
-/* Kafka's operations, as bits of "authorized operations". */
-enum {
-    MAY_READ = 1 << 3,
-    MAY_WRITE = 1 << 4,
-    MAY_CREATE = 1 << 5,
-    MAY_DELETE = 1 << 6,
-    MAY_ALTER = 1 << 7,
-    MAY_DESCRIBE = 1 << 8,
-    MAY_SEE_SETTINGS = 1 << 10,
-    MAY_CONFIGURE = 1 << 11,
-};
 
 struct metadata {
     struct kafka_wanted *topics;
@@ -29,20 +19,22 @@ struct metadata {
     struct hash64 *nodes; /* see kafka_node_states */
 };
 
-static bool may(const struct kafka_call *call, enum kafka_need need, struct span topic)
+/* The operation's bit in "authorized operations", if the user has the right that it needs. */
+static int64_t bit_if(const struct kafka_call *call, struct span topic, enum kafka_need need,
+                      enum acl_operation operation)
 {
-    return kafka_may_topic(call, need, topic, 0);
+    return kafka_may_topic(call, need, topic, 0) ? 1 << operation : 0;
 }
 
 static int64_t topic_rights(const struct kafka_call *call, struct span topic)
 {
-    return MAY_DESCRIBE | (may(call, NEED_READ, topic) ? MAY_READ : 0) |
-           (may(call, NEED_WRITE, topic) ? MAY_WRITE : 0) |
-           (may(call, NEED_CREATE, topic) ? MAY_CREATE : 0) |
-           (may(call, NEED_GROW, topic) ? MAY_ALTER : 0) |
-           (may(call, NEED_DELETE, topic) ? MAY_DELETE : 0) |
-           (may(call, NEED_SEE_SETTINGS, topic) ? MAY_SEE_SETTINGS : 0) |
-           (may(call, NEED_CONFIGURE, topic) ? MAY_CONFIGURE : 0);
+    return 1 << ACL_DESCRIBE | bit_if(call, topic, NEED_READ, ACL_READ) |
+           bit_if(call, topic, NEED_WRITE, ACL_WRITE) |
+           bit_if(call, topic, NEED_CREATE, ACL_CREATE) |
+           bit_if(call, topic, NEED_GROW, ACL_ALTER) |
+           bit_if(call, topic, NEED_DELETE, ACL_DELETE) |
+           bit_if(call, topic, NEED_SEE_SETTINGS, ACL_DESCRIBE_CONFIGS) |
+           bit_if(call, topic, NEED_CONFIGURE, ACL_ALTER_CONFIGS);
 }
 
 static void write_topic(struct kafka_call *call, const struct kafka_wanted *wanted)
@@ -191,7 +183,7 @@ void kafka_metadata(struct kafka_call *call)
             continue;
         }
         wanted->is_to_create =
-            creates != 0 && may(call, NEED_CREATE, wanted->name) &&
+            creates != 0 && kafka_may_topic(call, NEED_CREATE, wanted->name, 0) &&
             !is_deleted_timer_table(call, wanted->name) &&
             (settings->kafka_partitions > 1 || !has_second_partition(call, wanted->name));
         has_new |= wanted->is_to_create;

@@ -157,7 +157,8 @@ static void step(struct wheel_timer *timer, void *ud)
     uint64_t asks_max = self->asks + STEP_ASKS;
     /* Without most voters, the catalogue may not show all members. */
     bool goes_on = frontd->logd != NULL && !to_logd_is_cut_off(frontd->logd) &&
-                   catalog_is_known(frontd->catalog) && (self->cursor != 0 || begin_walk(self));
+                   catalog_is_known(frontd->catalog) && !catalog_has_old_level(frontd->catalog) &&
+                   (self->cursor != 0 || begin_walk(self));
     self->has_failed |= !goes_on && self->cursor != 0;
     for (unsigned i = 0; goes_on && i < STEP_GROUPS && self->asks < asks_max; i++) {
         const struct catalog_group *group =

@@ -107,7 +107,8 @@ static void adopt(struct wheel_timer *timer, void *ud)
     struct group_namespaces *self = ud;
     const struct frontd *frontd = self->frontd;
     const struct hash *rosters = catalog_rosters(frontd->catalog)->by_key;
-    bool may = !frontd->is_draining && !to_logd_is_cut_off(frontd->logd);
+    bool may = !catalog_has_old_level(frontd->catalog) && !frontd->is_draining &&
+               !to_logd_is_cut_off(frontd->logd);
     size_t cursor = 0;
     for (const struct roster *each; may && (each = hash_next(rosters, &cursor)) != NULL;) {
         if (roster_has_members(each) &&

@@ -37,11 +37,6 @@ struct changes {
     struct wheel_timer timer;
 };
 
-static uint64_t real_us(void)
-{
-    return timesource_real_us(timesource_system());
-}
-
 static struct jet_about about_of(const struct catalog_stream *stream, struct span group)
 {
     return (struct jet_about){stream->namespace_, stream->name, .group = group};
@@ -74,7 +69,7 @@ static uint64_t pause_of(struct span spec)
 static void pause_announce(struct changes *self, struct jet_about about, uint64_t until_us)
 {
     LOCAL_JSON(more);
-    json_put_flag(&more, "paused", until_us > real_us());
+    json_put_flag(&more, "paused", until_us > clock_real_us());
     jet_time_put(&more, "pause_until", until_us);
     jet_announce(self->shared, about, "PAUSE", "pause", &more);
 }
@@ -88,7 +83,7 @@ static void pause_follow(struct changes *self, const struct catalog_event *event
     if (catalog_is_known(self->frontd->catalog) && until_us != pause_of(event->old_spec)) {
         pause_announce(self, about, until_us);
     }
-    if (until_us > real_us()) {
+    if (until_us > clock_real_us()) {
         struct pause *one = mem_new(sizeof(*one) + group->name.size + 1);
         *one = (struct pause){group->log_group, group->group_id, until_us};
         span_copy(one->name, group->name);
@@ -233,7 +228,7 @@ static void on_catalog(void *ud, const struct catalog_event *event)
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct changes *self = ud;
-    uint64_t now_us = real_us();
+    uint64_t now_us = clock_real_us();
     HASH64_EACH (const struct election, election, self->elections) {
         if (election_look(self, election)) {
             mem_free(hash64_remove(self->elections, election->log_group));
@@ -262,7 +257,7 @@ void jet_changes_follow(struct jetstream *shared, struct owner *owner)
     struct changes *self = OWNER_NEW(owner, struct changes);
     self->shared = shared;
     self->frontd = shared->frontd;
-    self->started_us = real_us();
+    self->started_us = clock_real_us();
     self->elections = owner_hash64(owner, mem_free);
     self->pauses = owner_hash64(owner, mem_free);
     owner_timer(owner, &self->timer, on_timer, self);

@@ -9,7 +9,6 @@
 
 /* The matches of a filter are counted in a short backlog, and in a long one if that is quick. */
 enum { SHORT_RECORDS = 100000, LONG_MS = 1000, LISTED_MS = 100, LIST_MS = 2000 };
-enum { COUNTED_BYTES_MAX = 16 << 20 };
 
 struct facts {
     struct buf info;   /* a GroupInfo */
@@ -197,7 +196,7 @@ static void pending_count(struct jet_call *call, struct span info)
     }
     JET_SCAN(call, counted, .from = next, .filter = spec.filter, .is_last_per_key = next < until,
              .last_before = until, .only_counts = true, .needs_no_right = true,
-             .bytes_max = next < until ? 0 : COUNTED_BYTES_MAX, .until_ms = until_ms);
+             .until_ms = until_ms);
 }
 
 void jet_consumer_described(struct jet_call *call, const struct gateway_answer *answer)

@@ -407,10 +407,6 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
     } else if (corr != 0 && corr == self->consumer.pull_corr) {
         self->served = NULL;
         jet_returns_flush(self);
-        if (answer->error == ERR_UNKNOWN_FRAME || answer->error == ERR_UNSUPPORTED) {
-            jet_channel_lost(self, answer->error, none, true);
-            return;
-        }
         if (answer->error != 0) {
             self->retry_ms = jet_now(self) + JET_RETRY_MS;
         } else if (served != NULL && self->is_last_pull && jet_member_is_attached(self) &&

@@ -57,8 +57,7 @@ static bool is_beyond_limits(const struct jet_call *call)
     const struct jet_scan_options *options = &call->scan.options;
     return ((options->keeps_offsets || options->collects) &&
             collected_by_others(call->jet) + collected_by(call) > COLLECTED_BYTES_MAX) ||
-           (options->until_ms != 0 && loop_now_ms(call->jet->frontd->loop) > options->until_ms) ||
-           (options->bytes_max != 0 && call->scan.bytes > options->bytes_max);
+           (options->until_ms != 0 && loop_now_ms(call->jet->frontd->loop) > options->until_ms);
 }
 
 static bool has_enough(const struct jet_scan *scan, uint64_t next)
@@ -105,7 +104,6 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
         scan_from(call, 0);
         return;
     }
-    scan->bytes += answer->batch.size;
     if (answer->error != 0 || is_beyond_limits(call)) {
         scan->done(call, answer->error != 0 ? answer : &too_many);
         return;
@@ -128,7 +126,7 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
 
 void jet_scan_repeat(struct jet_call *call, uint64_t from)
 {
-    call->scan.end = call->scan.count = call->scan.last = call->scan.bytes = 0;
+    call->scan.end = call->scan.count = call->scan.last = 0;
     scan_from(call, from);
 }
 

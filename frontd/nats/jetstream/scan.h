@@ -32,7 +32,6 @@ struct jet_scan_options {
     uint64_t count_max;
     uint32_t pages_max;
     /* It fails with ERR_QUOTA beyond these: */
-    uint64_t bytes_max;
     uint64_t until_ms;
     bool collects; /* the limit for the `collected_bytes` of the connection's calls */
 };
@@ -49,7 +48,6 @@ struct jet_scan {
     /* Only for scan.c: */
     jet_done_fn *done;
     struct buf read; /* Read without `start` */
-    uint64_t bytes;  /* of the matching records */
     uint32_t pages;
     uint32_t retries;
     uint32_t laps; /* how often `end` has moved */
