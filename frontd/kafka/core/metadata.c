@@ -2,9 +2,9 @@
  * first creates topics that they ask for. */
 #include "frontd/kafka/core/private.h"
 
-#include "common/access/acls.h"
-
 #include <stdlib.h>
+
+#include "common/access/acls.h"
 
 #include "frontd/kafka/core/brokers.h"
 #include "frontd/kafka/core/replicas.h"

@@ -746,7 +746,7 @@ TEST(a_new_coordinator_notices_a_seek)
     world_end();
 }
 
-TEST(the_roster_goes_when_its_members_are_silent_even_if_its_gateway_has_died)
+TEST(silent_members_leave_the_roster_even_if_its_gateway_has_died)
 {
     world_begin(2);
     world.lags = NULL;
@@ -766,7 +766,8 @@ TEST(the_roster_goes_when_its_members_are_silent_even_if_its_gateway_has_died)
     for (uint64_t end_ms = world.now_ms + 3 * (uint64_t) SESSION_MS; world.now_ms < end_ms;) {
         world_step();
     }
-    ck_assert_uint_eq(world.rosters.bytes, 0);
+    ck_assert_uint_eq(hash_count(world.rosters.by_key), 1);
+    ck_assert(!roster_has_members(hash_next(world.rosters.by_key, &(size_t){0})));
     world_end();
 }
 
