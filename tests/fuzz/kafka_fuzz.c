@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
+#include "common/wire/record_size.h"
 
 #include "frontd/kafka/core/codec.h"
 #include "frontd/kafka/core/convert.h"
@@ -27,7 +28,8 @@ static bool have_times(struct span batch)
     return record.has_event_ms;
 }
 
-/* Replace `stored` by what a Produce stores. Returns the number of records; 0: it is refused. */
+/* Replace `stored` by what a Produce stores, without the sizes that depend on the compression.
+ * Returns the number of records; 0: the batch is refused. */
 static int64_t produce(struct span sent, size_t bytes_max, bool may_pack, struct buf *stored)
 {
     struct kafka_conversion conversion = {
@@ -37,7 +39,12 @@ static int64_t produce(struct span sent, size_t bytes_max, bool may_pack, struct
     INVARIANT(conversion.error == KAFKA_OK ||
               (conversion.batch.problem != NULL && conversion.publish.bytes.size == 0));
     INVARIANT(conversion.plain_bytes <= bytes_max);
-    buf_set(stored, buf_span(&conversion.publish.bytes));
+    buf_reset(stored);
+    if (conversion.is_packed) {
+        buf_append(stored, buf_span(&conversion.publish.bytes));
+    } else {
+        record_sizes_drop(buf_span(&conversion.publish.bytes), stored);
+    }
     kafka_conversion_release(&conversion);
     return conversion.error == KAFKA_OK ? conversion.batch.count : 0;
 }
