@@ -760,7 +760,8 @@ const struct catalog_group *catalog_find_group(const struct catalog *self,
                                                const struct catalog_stream *stream,
                                                struct span name)
 {
-    const struct stream *of = hash64_get(self->by_log_group, stream->log_group);
+    const struct stream *of =
+        stream != NULL ? hash64_get(self->by_log_group, stream->log_group) : NULL;
     if (of == NULL || of->groups == NULL) {
         return NULL;
     }

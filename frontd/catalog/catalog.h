@@ -149,6 +149,7 @@ const struct catalog_stream *catalog_find_stream_id(const struct catalog *self, 
 const struct catalog_stream *catalog_find_log_group(const struct catalog *self, uint64_t log_group);
 /* Also true for a stream that can be undeleted. */
 bool catalog_has_log_group(const struct catalog *self, uint64_t log_group);
+/* `stream` may be NULL: then there is no such group. */
 const struct catalog_group *catalog_find_group(const struct catalog *self,
                                                const struct catalog_stream *stream,
                                                struct span name);

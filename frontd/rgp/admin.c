@@ -12,7 +12,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
-#include "frontd/base/answer.h"
 #include "frontd/catalog/topic.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/rgp/kinds.h"
@@ -132,9 +131,8 @@ const struct catalog_group *admin_model(const struct admin *self)
     const struct catalog_group *model = NULL;
     for (size_t i = 0; model == NULL && i < self->count; i++) {
         const struct catalog_stream *stream = admin_stream(self, &self->parts[i]);
-        model = stream != NULL ? catalog_find_group(self->errand.session->frontd->catalog, stream,
-                                                    span_of(self->group))
-                               : NULL;
+        model =
+            catalog_find_group(self->errand.session->frontd->catalog, stream, span_of(self->group));
     }
     return model;
 }

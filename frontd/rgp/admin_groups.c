@@ -182,7 +182,7 @@ static const struct catalog_group *walk_topic(struct admin *self, const struct c
     for (uint32_t i = 0; i < topic.count; i++) {
         const struct catalog_stream *stream = list_topics_partition(&topics, &topic, i);
         const struct catalog_group *group =
-            stream != NULL ? catalog_find_group(catalog, stream, span_of(self->group)) : NULL;
+            catalog_find_group(catalog, stream, span_of(self->group));
         if (group != NULL && adds == NULL) {
             return group;
         }

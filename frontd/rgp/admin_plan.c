@@ -364,9 +364,7 @@ static uint64_t skipped_for_good(const struct admin *admin, const struct admin_p
     EACH_GROUP(item, part)
     {
         const struct catalog_group *other =
-            stored != NULL
-                ? catalog_find_group(admin->errand.session->frontd->catalog, stored, item.group)
-                : NULL;
+            catalog_find_group(admin->errand.session->frontd->catalog, stored, item.group);
         if (other != NULL && item.has_floor && !span_is(item.group, admin->group) && !spec.queue &&
             !spec.remove_acked && group_spec_view(other->spec).filter.size == 0) {
             target = min_u64(target, max_u64(item.floor + 1, stream.first_offset));

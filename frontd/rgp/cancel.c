@@ -13,7 +13,6 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/stream/channel.h"
 #include "frontd/topics/switch/subscription.h"
-#include "frontd/stream/to_logd.h"
 #include "frontd/base/upstream.h"
 #include "frontd/stream/watchers.h"
 

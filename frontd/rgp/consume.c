@@ -11,7 +11,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
-#include "frontd/catalog/peers.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/rgp/list_topics.h"
 #include "frontd/base/answer.h"
@@ -28,45 +27,34 @@
 
 enum { CONSUMER_NAME_SIZE_MAX = 255 };
 
-static const char *consume_problem(const struct session *self, const struct frame_view *view,
-                                   const Railgun__Consume *consume, char *text, size_t capacity,
-                                   int *ret_error)
+/* Check the fields of a Consume, and that the session may open another consumer. Returns 0 or
+ * FRAME_ANSWERED. */
+static int check_consume(struct session *self, const struct frame_view *view,
+                         const Railgun__Consume *consume)
 {
-    *ret_error = ERR_BAD_REQUEST;
-    if (view->corr == 0) {
-        return "this request needs a corr";
+    if (frame_check_new_channel(self, view) != 0) {
+        return FRAME_ANSWERED;
     }
-    if (session_corr_is_open(self, view->corr)) {
-        return "corr is in use by an open request";
-    }
-    if (consume->consumer != NULL && strlen(consume->consumer) > CONSUMER_NAME_SIZE_MAX) {
-        return "consumer name: too long";
+    if (span_of_field(consume->consumer).size > CONSUMER_NAME_SIZE_MAX) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "consumer name: too long");
     }
     if (consume->spec != NULL && consume->spec->push != NULL) {
-        return "spec.push: only Ensure makes a push";
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "spec.push: only Ensure makes a push");
     }
     if (consume->transactional && memory_group_is_wanted(consume)) {
-        return "transactional: not with an in-memory group";
-    }
-    *ret_error = ERR_CHANNEL;
-    if (view->channel == 0) {
-        return "a channel number from 1 on is needed";
-    }
-    if (session_channel_is_used(self, view->channel)) {
-        return "the channel is in use";
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "transactional: not with an in-memory group");
     }
     if (self->channel_count >= self->frontd->settings->channels_max) {
-        return "the connection has as many consumers as it may (channels_max): close one first";
+        return frame_refuse(
+            self, view, ERR_CHANNEL,
+            "the connection has as many consumers as it may (channels_max): close one first");
     }
     if (conn_state(self->conn) == CONN_DRAINING) {
-        *ret_error = ERR_GOING_AWAY;
-        return "no new consumers";
+        return frame_refuse(self, view, ERR_GOING_AWAY, "no new consumers");
     }
-    *ret_error = ERR_BAD_REQUEST;
-    if (consume->group == NULL || consume->group[0] == '\0') {
-        return NULL; /* logd chooses a name */
-    }
-    return session_name_problem("group", span_of(consume->group), text, capacity);
+    struct span group = span_of_field(consume->group); /* if it is empty, logd chooses a name */
+    return group.size != 0 ? frame_check_name(self, view, "group", group) : 0;
 }
 
 /* Append an Error if a consumer that joins gives other settings than its group has. A gateway
@@ -163,9 +151,9 @@ static void consume_resume(struct request *request)
     struct session *session = channel->session;
     const struct catalog_stream *stream = session_stream(session, channel->consume.stream);
     const struct catalog_group *group =
-        stream != NULL && !channel->created
-            ? catalog_find_group(request->frontd->catalog, stream, channel->consume.group)
-            : NULL;
+        channel->created
+            ? NULL
+            : catalog_find_group(request->frontd->catalog, stream, channel->consume.group);
     LOCAL_BUF(refusal);
     if (consume_differs(session, &channel->consume, group, &refusal)) {
         session_send_error_body(session, channel->number, channel->corr, buf_span(&refusal));
@@ -230,13 +218,7 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
     Railgun__Consume *consume = frame->consume;
     struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
-    char text[128];
-    int error = 0;
-    const char *problem = consume_problem(self, view, consume, text, sizeof(text), &error);
-    if (problem != NULL) {
-        return frame_refuse(self, view, error, problem);
-    }
-    if (check_spec(self, view, consume) != 0) {
+    if (check_consume(self, view, consume) != 0 || check_spec(self, view, consume) != 0) {
         return FRAME_ANSWERED;
     }
     int result = session_find_stream(self, view, span_of_field(consume->stream),

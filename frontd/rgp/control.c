@@ -141,13 +141,14 @@ int handle_set_floor(struct session *self, const struct frame_view *view,
     const struct catalog_stream *stream = NULL;
     struct request *request = NULL;
     struct span group = span_of_field(control->group);
-    char text[128];
-    const char *problem = control->op != RAILGUN__GROUP_CONTROL__OP__SET_FLOOR ? "op: not valid"
-                          : control->note.len > NOTE_SIZE_MAX
-                              ? "note: at most 8 KiB"
-                              : session_name_problem("group", group, text, sizeof(text));
-    if (problem != NULL) {
-        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
+    if (control->op != RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "op: not valid");
+    }
+    if (control->note.len > NOTE_SIZE_MAX) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "note: at most 8 KiB");
+    }
+    if (frame_check_name(self, view, "group", group) != 0) {
+        return FRAME_ANSWERED;
     }
     int result = session_find_stream(self, view, span_of_field(control->stream), (struct span){0},
                                      ERR_NOT_FOUND, &stream);

@@ -258,7 +258,7 @@ static void describe_settings(struct session *self, const struct frame_view *vie
                  buf_span(&body));
 }
 
-/* Ask logd. Return values: see session_handler_fn. */
+/* Ask logd. Returns a frame result. */
 static int describe_ask(struct session *self, const struct frame_view *view,
                         const Railgun__Describe *describe)
 {

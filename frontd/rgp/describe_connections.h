@@ -4,11 +4,10 @@
 
 #include "frontd/session/session.h"
 
-/* Answer a Describe when all frontds have answered, or after a second. Return values: see
- * session_handler_fn. */
-int describe_connections(struct session *self, const struct frame_view *view);
+/* Answer a Describe when all frontds have answered, or after a second. Returns a frame result. */
+MUST_USE int describe_connections(struct session *self, const struct frame_view *view);
 /* The same for Cluster.CLOSE_CONNECTION. */
-int describe_connections_close(struct session *self, const struct frame_view *view);
+MUST_USE int describe_connections_close(struct session *self, const struct frame_view *view);
 /* Another frontd asks for the clients of this one. */
 void describe_connections_on_ask(struct frontd *frontd, const struct bus_message *message);
 

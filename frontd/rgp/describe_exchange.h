@@ -5,8 +5,9 @@
 #include "frontd/session/session.h"
 
 /* Answer a Describe of an exchange when all daemons have answered, or after half a second.
- * Return values: see session_handler_fn. */
-int describe_exchange(struct session *self, const struct frame_view *view, struct span name);
+ * Returns a frame result. */
+MUST_USE int describe_exchange(struct session *self, const struct frame_view *view,
+                               struct span name);
 
 /* Append our counters of some exchanges that are in use, as pairs of fields 1: NAMESPACE/NAME, and
  * an ExchangeInfo. */

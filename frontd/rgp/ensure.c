@@ -113,20 +113,21 @@ static request_done_fn *done_of(const struct session *self, const Railgun__Ensur
                : comparison_without_version_done;
 }
 
-/* Check kind and names of what is to be changed. Returns NULL if they are valid. */
-static const char *names_problem(Railgun__Kind kind, const char *name, const char *group,
-                                 char *text, size_t capacity)
+/* Check the kind and the names in an Ensure or a Delete. Returns 0 or FRAME_ANSWERED. */
+static int check_names(struct session *self, const struct frame_view *view, Railgun__Kind kind,
+                       const char *name, const char *group)
 {
     bool is_exchange = kind == RAILGUN__KIND__KIND_EXCHANGE;
     if (kind != RAILGUN__KIND__KIND_STREAM && kind != RAILGUN__KIND__KIND_GROUP && !is_exchange) {
-        return "kind: stream, group or exchange is needed";
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "kind: stream, group or exchange is needed");
     }
-    const char *problem = session_name_problem(is_exchange ? "exchange" : "stream",
-                                               span_of_field(name), text, capacity);
-    if (problem == NULL && kind == RAILGUN__KIND__KIND_GROUP) {
-        problem = session_name_problem("group", span_of_field(group), text, capacity);
+    int result =
+        frame_check_name(self, view, is_exchange ? "exchange" : "stream", span_of_field(name));
+    if (result != 0 || kind != RAILGUN__KIND__KIND_GROUP) {
+        return result;
     }
-    return problem;
+    return frame_check_name(self, view, "group", span_of_field(group));
 }
 
 /* A queue that has not heard of a group, or that it is no queue any more, would go on removing the
@@ -146,11 +147,8 @@ static bool makes_queue_keep(struct session *self, const Railgun__Ensure *ensure
 static int check_change(struct session *self, const struct frame_view *view,
                         const Railgun__Ensure *ensure, struct ensure_allowed *ret_allowed)
 {
-    char text[128];
-    const char *problem =
-        names_problem(ensure->kind, ensure->name, ensure->group, text, sizeof(text));
-    if (problem != NULL) {
-        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
+    if (check_names(self, view, ensure->kind, ensure->name, ensure->group) != 0) {
+        return FRAME_ANSWERED;
     }
     struct rules_wish manage = {ACCESS_MANAGE, RULES_STREAM, span_of(ensure->name), {0}};
     if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
@@ -192,8 +190,7 @@ static int check_rate(struct session *self, const struct frame_view *view,
     }
     struct span name = span_of_field(ensure->group);
     const struct catalog_stream *stream = session_stream(self, span_of_field(ensure->name));
-    const struct catalog_group *group =
-        stream != NULL ? catalog_find_group(self->frontd->catalog, stream, name) : NULL;
+    const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
     if (stream == NULL || (group != NULL && group_spec_view(group->spec).rate != 0) ||
         describe_kafka_members(self->frontd, stream->namespace_, stream->name, name, NULL) == 0) {
         return 0;
@@ -241,13 +238,8 @@ int handle_ensure(struct session *self, const struct frame_view *view, const Rai
 int handle_delete(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     const Railgun__Delete *delete = frame->delete_;
-    char text[128];
-    const char *problem =
-        names_problem(delete->kind, delete->name, delete->group, text, sizeof(text));
-    if (problem != NULL) {
-        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
-    }
-    if (relay_guard_check(self, view, delete) != 0) {
+    if (check_names(self, view, delete->kind, delete->name, delete->group) != 0 ||
+        relay_guard_check(self, view, delete) != 0) {
         return FRAME_ANSWERED;
     }
     bool is_guarded = delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;
@@ -279,7 +271,7 @@ static bool has_model(const struct session *self, struct span stream, struct spa
     struct span topic;
     const struct catalog_stream *first =
         kafka_partition_of(stream, &topic) != 0 ? session_stream(self, topic) : NULL;
-    return first != NULL && catalog_find_group(self->frontd->catalog, first, group) != NULL;
+    return catalog_find_group(self->frontd->catalog, first, group) != NULL;
 }
 
 void ensure_group(struct session *self, struct request *request, struct span stream,

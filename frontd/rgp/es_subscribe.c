@@ -3,11 +3,10 @@
 #include "frontd/rgp/handle.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -15,7 +14,6 @@
 #include "common/wire/router.view.h"
 #include "common/wire/scan.h"
 
-#include "frontd/catalog/peers.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/stream/credit.h"
 #include "frontd/topics/routes/exchange.h"
@@ -29,45 +27,11 @@
 
 enum { MATCHERS_MAX = 64, CONSUMER_NAME_SIZE_MAX = 255 };
 
-/* The reason for a refusal. */
-struct problem {
-    int error;
-    char text[160];
-};
+/* The functions that check the frame return 0 or FRAME_ANSWERED. */
 
-__attribute__((format(printf, 3, 4))) static bool problem_set(struct problem *self, int error,
-                                                              const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    /* a long text is truncated */
-    (void) vsnprintf(self->text, sizeof(self->text), format, arguments);
-    va_end(arguments);
-    self->error = error;
-    return false;
-}
-
-/* Can the client open this channel? */
-static bool subscribe_channel(const struct session *self, const struct frame_view *view,
-                              struct problem *problem)
-{
-    if (session_corr_is_open(self, view->corr)) {
-        return problem_set(problem, ERR_BAD_REQUEST, "corr is in use by an open request");
-    }
-    if (view->channel == 0) {
-        return problem_set(problem, ERR_CHANNEL, "a channel number from 1 on is needed");
-    }
-    if (session_channel_is_used(self, view->channel)) {
-        return problem_set(problem, ERR_CHANNEL, "the channel is in use");
-    }
-    if (conn_state(self->conn) == CONN_DRAINING) {
-        return problem_set(problem, ERR_GOING_AWAY, "no new subscriptions");
-    }
-    return true;
-}
-
-static bool subscribe_quota(const struct session *self, const struct exchange *exchange,
-                            struct problem *problem)
+/* Check the limits on the number of subscriptions. */
+static int subscribe_quota(struct session *self, const struct frame_view *view,
+                           const struct exchange *exchange)
 {
     const struct settings *settings = self->frontd->settings;
     struct subscriptions_counts counts = subscriptions_count(self->frontd->subscriptions);
@@ -84,8 +48,10 @@ static bool subscribe_quota(const struct session *self, const struct exchange *e
         of = "of the exchange";
         max = exchange->subscriptions_max;
     }
-    return of == NULL ||
-           problem_set(problem, ERR_QUOTA, "subscriptions %s: at most %" PRIu64, of, max);
+    return of == NULL
+               ? 0
+               : frame_refuse(self, view, ERR_QUOTA,
+                              STR_FORMAT(160, "subscriptions %s: at most %" PRIu64, of, max));
 }
 
 /* Append a matcher in its normal form, unless it is already there. */
@@ -102,35 +68,38 @@ static void matchers_add(struct buf *out, struct span matcher)
     pb_append_bytes(out, ROUTE_SUBSCRIPTION__MATCHERS, one);
 }
 
-static bool subscribe_matchers(const struct session *self, const Railgun__EsSubscribe *subscribe,
-                               struct buf *out, struct problem *problem)
+/* Check the matchers and the rights for them, and append them to a RouteSubscription. */
+static int subscribe_matchers(struct session *self, const struct frame_view *view,
+                              const Railgun__EsSubscribe *subscribe, struct buf *out)
 {
     if (subscribe->n_matchers > MATCHERS_MAX) {
-        return problem_set(problem, ERR_QUOTA, "matchers: at most %d", (int) MATCHERS_MAX);
+        return frame_refuse(self, view, ERR_QUOTA,
+                            STR_FORMAT(160, "matchers: at most %d", (int) MATCHERS_MAX));
     }
     for (size_t i = 0; i < subscribe->n_matchers; i++) {
         struct span matcher = span_of(subscribe->matchers[i]);
         const char *reason = topic_check_matcher(matcher);
         struct reply_to address;
         if (reply_to_read(matcher, &address) == 0) {
-            return problem_set(problem, ERR_DENIED,
-                               "matcher: reply addresses cannot be subscribed to");
+            return frame_refuse(self, view, ERR_DENIED,
+                                "matcher: reply addresses cannot be subscribed to");
         }
         if (reason != NULL) {
-            return problem_set(problem, ERR_BAD_REQUEST, "matcher %zu: %s", i, reason);
+            return frame_refuse(self, view, ERR_BAD_REQUEST,
+                                STR_FORMAT(160, "matcher %zu: %s", i, reason));
         }
         if (!auth_allows_routed(self, ACCESS_SUB, matcher)) {
-            return problem_set(problem, ERR_DENIED, "matcher: no rule allows all its topics");
+            return frame_refuse(self, view, ERR_DENIED, "matcher: no rule allows all its topics");
         }
         matchers_add(out, matcher);
     }
     if (subscribe->n_matchers == 0 && !auth_allows_topic(self, ACCESS_SUB, span_of("#"))) {
-        return problem_set(problem, ERR_DENIED, "no rule allows all topics: name some");
+        return frame_refuse(self, view, ERR_DENIED, "no rule allows all topics: name some");
     }
     if (subscribe->n_matchers == 0) {
         matchers_add(out, span_of("#"));
     }
-    return true;
+    return 0;
 }
 
 /* Returns the value that the client asked for, but no more than the limit `most`. If the client did
@@ -140,38 +109,35 @@ static uint64_t limited(uint64_t asked, uint64_t most)
     return asked == 0 || asked > most ? most : asked;
 }
 
-static bool subscribe_options(const struct session *self, const struct frame_view *view,
-                              const Railgun__EsSubscribe *subscribe,
-                              struct subscription_options *options, struct problem *problem)
+/* Check the other fields, and set `options` from them. */
+static int subscribe_options(struct session *self, const struct frame_view *view,
+                             const Railgun__EsSubscribe *subscribe,
+                             struct subscription_options *options)
 {
     const struct settings *settings = self->frontd->settings;
-    char text[128];
     options->number = view->channel;
     options->corr = view->corr;
     options->group = subscribe->group != NULL ? span_of(subscribe->group) : (struct span){0};
-    if (options->group.size != 0) {
-        const char *reason = session_name_problem("group", options->group, text, sizeof(text));
-        if (reason != NULL) {
-            return problem_set(problem, ERR_BAD_REQUEST, "%s", reason);
-        }
+    if (options->group.size != 0 && frame_check_name(self, view, "group", options->group) != 0) {
+        return FRAME_ANSWERED;
     }
     options->prefer_near = subscribe->prefer_near != 0;
     if (options->prefer_near && options->group.size == 0) {
-        return problem_set(problem, ERR_BAD_REQUEST, "prefer_near: for groups only");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "prefer_near: for groups only");
     }
     options->sticky_by_key = subscribe->sticky_by_key != 0;
     if (options->sticky_by_key && options->group.size == 0) {
-        return problem_set(problem, ERR_BAD_REQUEST, "sticky_by_key: for groups only");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "sticky_by_key: for groups only");
     }
     if (subscribe->consumer != NULL && strlen(subscribe->consumer) > CONSUMER_NAME_SIZE_MAX) {
-        return problem_set(problem, ERR_BAD_REQUEST, "consumer name: too long");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "consumer name: too long");
     }
     if (subscribe->has_policy && (unsigned) subscribe->policy >= SUBSCRIPTION_POLICY_COUNT) {
-        return problem_set(problem, ERR_BAD_REQUEST, "policy: unknown");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "policy: unknown");
     }
     options->policy = subscribe->has_policy ? (unsigned) subscribe->policy : 0;
     if (options->policy == SUBSCRIPTION_WAIT && subscribe->credit != NULL) {
-        return problem_set(problem, ERR_BAD_REQUEST, "policy WAIT: has no queue, so no credit");
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "policy WAIT: has no queue, so no credit");
     }
     options->no_echo = subscribe->no_echo != 0;
     options->messages_max =
@@ -184,33 +150,39 @@ static bool subscribe_options(const struct session *self, const struct frame_vie
         options->credit_bytes =
             credit_bytes_granted(credit->messages, credit->has_bytes, credit->bytes);
     }
-    return true;
+    return 0;
 }
 
-static int subscribe_open(struct session *self, const struct frame_view *view,
-                          const Railgun__EsSubscribe *subscribe)
+int handle_es_subscribe(struct session *self, const struct frame_view *view, struct payload *owner)
 {
+    LOCAL_MESSAGE(Railgun__EsSubscribe, subscribe);
+    LOCAL_BUF(matchers);
     struct exchange *exchange = NULL;
     struct subscription_options options = {0};
-    struct problem problem = {0};
-    LOCAL_BUF(matchers);
-    if (view->corr == 0) {
-        return frame_refuse(self, view, ERR_BAD_REQUEST, "this request needs a corr");
+    (void) owner;
+    int result = SCAN_UNPACK_FOREIGN(view->body, railgun__es_subscribe, &subscribe);
+    if (result != 0) {
+        return result;
     }
-    if (!subscribe_channel(self, view, &problem) ||
-        !subscribe_options(self, view, subscribe, &options, &problem) ||
-        !subscribe_matchers(self, subscribe, &matchers, &problem)) {
-        return frame_refuse(self, view, problem.error, problem.text);
+    if (frame_check_new_channel(self, view) != 0) {
+        return FRAME_ANSWERED;
     }
-    struct span name = span_of(subscribe->exchange != NULL ? subscribe->exchange : "");
-    int result = exchanges_ref(self->frontd->exchanges, self->namespace_, name, &exchange);
+    if (conn_state(self->conn) == CONN_DRAINING) {
+        return frame_refuse(self, view, ERR_GOING_AWAY, "no new subscriptions");
+    }
+    if (subscribe_options(self, view, subscribe, &options) != 0 ||
+        subscribe_matchers(self, view, subscribe, &matchers) != 0) {
+        return FRAME_ANSWERED;
+    }
+    struct span name = span_of_field(subscribe->exchange);
+    result = exchanges_ref(self->frontd->exchanges, self->namespace_, name, &exchange);
     if (result != 0) {
         return result == ERR_AGAIN ? result
                                    : frame_refuse(self, view, result, exchanges_problem(result));
     }
-    if (!subscribe_quota(self, exchange, &problem)) {
+    if (subscribe_quota(self, view, exchange) != 0) {
         exchanges_unref(self->frontd->exchanges, &exchange);
-        return frame_refuse(self, view, problem.error, problem.text);
+        return FRAME_ANSWERED;
     }
     options.sieve = sieve_new(self, options.number, buf_span(&matchers), options.group);
     options.is_screened = name.size == 0 && screen_mark(self, &matchers);
@@ -220,15 +192,4 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
     }
     subscription_open(self, exchange, &options);
     return 0;
-}
-
-int handle_es_subscribe(struct session *self, const struct frame_view *view, struct payload *owner)
-{
-    LOCAL_MESSAGE(Railgun__EsSubscribe, subscribe);
-    (void) owner;
-    int result = SCAN_UNPACK_FOREIGN(view->body, railgun__es_subscribe, &subscribe);
-    if (result == 0) {
-        result = subscribe_open(self, view, subscribe);
-    }
-    return result;
 }

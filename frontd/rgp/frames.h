@@ -38,4 +38,24 @@ struct session *session_replace(struct session *self);
 /* Is the channel number in use by a consumer, a subscription or a watcher? */
 bool session_channel_is_used(const struct session *self, uint32_t channel);
 
+/* Check that a frame which opens a channel has a free corr and a free channel number. Returns 0 or
+ * FRAME_ANSWERED. */
+MUST_USE static inline int frame_check_new_channel(struct session *self,
+                                                   const struct frame_view *view)
+{
+    if (view->corr == 0) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "this request needs a corr");
+    }
+    if (session_corr_is_open(self, view->corr)) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "corr is in use by an open request");
+    }
+    if (view->channel == 0) {
+        return frame_refuse(self, view, ERR_CHANNEL, "a channel number from 1 on is needed");
+    }
+    if (session_channel_is_used(self, view->channel)) {
+        return frame_refuse(self, view, ERR_CHANNEL, "the channel is in use");
+    }
+    return 0;
+}
+
 #endif

@@ -46,6 +46,16 @@ MUST_USE int publish_admit_records(struct session *self, const struct frame_view
                                    const struct catalog_stream *stream, struct span batch,
                                    bool may_be_done);
 
+/* Refuse the frame unless `name` is valid. `what` begins the Error's detail, such as "stream".
+ * Returns 0 or FRAME_ANSWERED. */
+MUST_USE static inline int frame_check_name(struct session *self, const struct frame_view *view,
+                                            const char *what, struct span name)
+{
+    char text[128];
+    const char *problem = session_name_problem(what, name, text, sizeof(text));
+    return problem != NULL ? frame_refuse(self, view, ERR_BAD_REQUEST, problem) : 0;
+}
+
 pass_wrap_fn wrap_pending;
 pass_wrap_fn wrap_group_control;
 pass_wrap_fn wrap_dead_letters;

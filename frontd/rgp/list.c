@@ -391,7 +391,7 @@ static void counts_done(struct request *part, enum bus_outcome outcome,
     gathering_part_over(part->gathering);
 }
 
-/* Return values: see session_handler_fn. */
+/* Returns a frame result. */
 static int counts_ask(struct session *self, const struct frame_view *view,
                       const struct list_items *items)
 {
@@ -416,7 +416,7 @@ static int counts_ask(struct session *self, const struct frame_view *view,
     return 0;
 }
 
-/* Return values: see session_handler_fn. */
+/* Returns a frame result. */
 static int list_answer(struct session *self, const struct frame_view *view,
                        const Railgun__List *list)
 {

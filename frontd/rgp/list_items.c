@@ -163,8 +163,7 @@ put_group_parts(const struct list_items *self, const struct listed_topic *topic,
             put_hidden_part(self, i);
             continue;
         }
-        const struct catalog_group *group =
-            stream != NULL ? catalog_find_group(self->topics.catalog, stream, name) : NULL;
+        const struct catalog_group *group = catalog_find_group(self->topics.catalog, stream, name);
         size_t part = pb_begin(self->out, LIST_ITEM__PARTS);
         VIEW_WRITE(self->out, list_item, WITH(partition, i), .uncommitted = group == NULL,
                    .created_us =

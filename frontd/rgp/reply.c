@@ -11,27 +11,23 @@
 #include "frontd/topics/routers/routers.h"
 #include "frontd/session/auth.h"
 
-/* Like request_check in request.c. */
-static int reply_check(const struct session *self, const struct reply_view *reply,
-                       const char **ret_problem)
+/* Check the message of a Reply. Returns a frame result. */
+static int reply_check(struct session *self, const struct frame_view *view,
+                       const struct reply_view *reply)
 {
     struct es_limits limits =
         message_limits(es_limits_default().message_bytes_max, self->outlet->checks_limits);
     struct es_message message;
-    *ret_problem = NULL;
     if (!reply->has_message) {
-        *ret_problem = "message is missing";
-        return ERR_BAD_REQUEST;
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "message is missing");
     }
     int result = es_message_read(reply->message, &limits, &message);
     if (result == 0 && message.reply_to.size != 0) {
-        *ret_problem = "message.reply_to: only the server may set it";
-        return ERR_BAD_REQUEST;
+        return frame_refuse(self, view, ERR_BAD_REQUEST,
+                            "message.reply_to: only the server may set it");
     }
-    if (result != 0) {
-        *ret_problem = "message";
-    }
-    return result;
+    return result == 0 || result == ERR_PROTOCOL ? result
+                                                 : frame_refuse(self, view, result, "message");
 }
 
 /* A reply to a topic is published there, with the rights of the responder. */
@@ -70,31 +66,23 @@ int handle_reply(struct session *self, const struct frame_view *view, struct pay
 {
     struct reply_view reply;
     struct reply_to address;
-    const char *problem = NULL;
-    char text[128];
     int result = reply_view_check(view->body, &reply);
     if (result != 0) {
         return result;
     }
-    result = reply_check(self, &reply, &problem);
-    if (result == ERR_PROTOCOL) {
-        return result;
-    }
+    result = reply_check(self, view, &reply);
     if (result != 0) {
-        return frame_refuse(self, view, result, problem);
+        return result;
     }
     if (topic_is_reply(reply.reply_to)) {
         return reply_publish(self, view, &reply);
     }
     if (!reply_to_is_address(reply.reply_to)) {
-        problem = session_name_problem("reply_to", reply.reply_to, text, sizeof(text));
-        if (problem != NULL) {
-            return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
-        }
         /* Anybody can guess a name. So only clients that may publish to a topic of that name may
          * reply to it. */
         struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, reply.reply_to, {0}};
-        if (auth_require(self, view, &wish) != 0) {
+        if (frame_check_name(self, view, "reply_to", reply.reply_to) != 0 ||
+            auth_require(self, view, &wish) != 0) {
             return FRAME_ANSWERED;
         }
         return responses_reply_named(self, view, owner, reply.reply_to, reply.message);

@@ -18,7 +18,6 @@
 #include "frontd/rgp/handle.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
-#include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
 
 #define OP(name)  RAILGUN__TIMERS__OP__##name

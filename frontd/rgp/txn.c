@@ -16,7 +16,6 @@
 #include "common/wire/txn.h"
 
 #include "frontd/base/upstream.h"
-#include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/channel.h"
@@ -42,12 +41,8 @@ static int check_target(struct session *self, const struct frame_view *view,
 {
     const struct catalog_stream *stream = NULL;
     struct rules_wish wish = {.verb = ACCESS_PUB, .kind = RULES_STREAM, .name = output->stream};
-    char text[128];
-    const char *problem = session_name_problem("stream", output->stream, text, sizeof(text));
-    if (problem != NULL) {
-        return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
-    }
-    if (auth_require(self, view, &wish) != 0) {
+    if (frame_check_name(self, view, "stream", output->stream) != 0 ||
+        auth_require(self, view, &wish) != 0) {
         return FRAME_ANSWERED;
     }
     int result =

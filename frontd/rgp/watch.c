@@ -12,14 +12,8 @@ int handle_watch(struct session *self, const struct frame_view *view, const Rail
     const Railgun__Watch *watch = frame->watch;
     const struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
-    if (view->corr == 0) {
-        return frame_refuse(self, view, ERR_BAD_REQUEST, "this request needs a corr");
-    }
-    if (view->channel == 0) {
-        return frame_refuse(self, view, ERR_CHANNEL, "a channel number from 1 on is needed");
-    }
-    if (session_channel_is_used(self, view->channel)) {
-        return frame_refuse(self, view, ERR_CHANNEL, "the channel is in use");
+    if (frame_check_new_channel(self, view) != 0) {
+        return FRAME_ANSWERED;
     }
     if (watch->stream != NULL && watch->stream[0] != '\0') {
         int result = session_find_stream(self, view, span_of(watch->stream), (struct span){0},

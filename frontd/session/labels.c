@@ -3,7 +3,6 @@
 
 #include "common/base/err.h"
 #include "common/base/label.h"
-#include "common/base/str.h"
 #include "common/daemon/freshness.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/client.pb-c.h"
@@ -27,7 +26,7 @@ static struct change change_of(const struct session *session, struct span body)
         self.ensure.kind == RAILGUN__KIND__KIND_GROUP ? GATEWAY_GROUP : GATEWAY_STREAM;
     const struct catalog_stream *stream = session_stream(session, self.ensure.name);
     const struct catalog_group *group =
-        stream != NULL && kind == GATEWAY_GROUP
+        kind == GATEWAY_GROUP
             ? catalog_find_group(session->frontd->catalog, stream, self.ensure.group)
             : NULL;
     self.spec = kind == GATEWAY_GROUP ? self.ensure.group_spec : self.ensure.stream;

@@ -89,14 +89,13 @@ static bool brings_outcomes(const struct session *session, const struct frame_vi
            span_is(publish_view(view->body).stream, KAFKA_TXN_TABLE);
 }
 
-/* A promotion would then lack the position, and a consumer could take the name. */
+/* Does the frame delete a group that a mirror copies? A promotion would then lack the group's
+ * position, and a consumer could take its name. */
 static bool deletes_copied_group(const struct session *session, const struct frame_view *view,
                                  const struct catalog_stream *stream)
 {
-    const struct catalog_group *group =
-        view->field == FRAME__DELETE && stream != NULL
-            ? catalog_find_group(session->frontd->catalog, stream, delete_view(view->body).group)
-            : NULL;
+    struct span name = view->field == FRAME__DELETE ? delete_view(view->body).group : span_of("");
+    const struct catalog_group *group = catalog_find_group(session->frontd->catalog, stream, name);
     return group != NULL && group_spec_view(group->spec).copied;
 }
 

@@ -119,8 +119,7 @@ int pushes_check_ensure(struct session *session, const struct frame_view *view,
                             "lacks the right manage for the push");
     }
     const struct catalog_stream *stream = session_stream(session, wish.name);
-    const struct catalog_group *group =
-        stream != NULL ? catalog_find_group(frontd->catalog, stream, wish.group) : NULL;
+    const struct catalog_group *group = catalog_find_group(frontd->catalog, stream, wish.group);
     /* A restore makes a push without a secret, which reads nothing. */
     bool is_inert = push->secret == NULL && ensure->mode == RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
     if (!is_inert &&

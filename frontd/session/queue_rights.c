@@ -206,7 +206,7 @@ static int check_group(const struct check *self, struct span name, struct group_
 {
     const struct catalog_stream *stream = session_stream(self->session, self->name);
     const struct catalog_group *group =
-        stream != NULL ? catalog_find_group(self->session->frontd->catalog, stream, name) : NULL;
+        catalog_find_group(self->session->frontd->catalog, stream, name);
     struct group_spec_view stored = group_spec_view(group != NULL ? group->spec : span_of(""));
     if (self->is_servers_own && !kafka_is_share_group(wanted.gateway)) {
         return 0;

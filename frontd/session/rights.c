@@ -1,8 +1,6 @@
 /* rights: what a client may do. The functions are declared in auth.h. */
 #include "common/access/acls.h"
 #include "common/base/err.h"
-#include "common/base/str.h"
-#include "common/base/topic.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/folded.h"
 #include "common/gateways/kafka_share.h"

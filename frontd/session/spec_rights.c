@@ -23,7 +23,7 @@ static const struct catalog_group *group_named(const struct session *session, st
                                                struct span name)
 {
     const struct catalog_stream *found = session_stream(session, stream);
-    return found != NULL ? catalog_find_group(session->frontd->catalog, found, name) : NULL;
+    return catalog_find_group(session->frontd->catalog, found, name);
 }
 
 /* --- dead letters --- */

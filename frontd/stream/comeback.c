@@ -1,4 +1,4 @@
-/* comeback: see the header. Uses only frames that every released library understands. */
+/* comeback: see the header. */
 #include "frontd/stream/comeback.h"
 
 #include "common/base/bytes.h"
@@ -82,10 +82,10 @@ uint32_t comeback_return_ms(const struct channel *channel)
 
 /* --- the messages --- */
 
-/* Older libraries let the program repeat a sync acknowledgement even after EVENT_REWOUND, and then
- * show the message again. Only the end of the channel makes them forget it. In a keyed group,
- * a late acknowledgement must not free a key whose message has come again. Returns true if the
- * channel was removed for one of these reasons. */
+/* End the channel if a repeated acknowledgement could do harm, and return true then. A client
+ * without Hello.drops_copies may repeat a sync acknowledgement after EVENT_REWOUND, and show the
+ * message again. In a keyed group, a late acknowledgement must not free a key whose message has come
+ * again. */
 static bool cancel_if_unsure(struct channel *channel)
 {
     if (!channel->comeback.is_keyed &&

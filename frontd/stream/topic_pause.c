@@ -19,9 +19,7 @@ struct progress {
 static const struct catalog_group *group_in(const struct channel *channel,
                                             const struct catalog_stream *stream)
 {
-    return stream != NULL ? catalog_find_group(channel->session->frontd->catalog, stream,
-                                               channel->consume.group)
-                          : NULL;
+    return catalog_find_group(channel->session->frontd->catalog, stream, channel->consume.group);
 }
 
 /* Returns NULL if the channel is gone, or has now been refused because the request has failed. */

@@ -1,4 +1,4 @@
-"""What operators do, with NATS and Kafka clients: quotas, audit, metrics, health, backups, levels.
+"""What operators do, with NATS and Kafka clients: quotas, audit, metrics, health, backups.
 
 Needs the ports 7500 to 7699."""
 
@@ -8,7 +8,6 @@ import signal
 import socket
 import ssl
 import subprocess
-import tarfile
 import urllib.request
 from contextlib import closing, suppress
 from typing import Any
@@ -47,18 +46,6 @@ def connections(node: Node) -> Any:
     address = (node.dir / "run/frontd-0.address").read_text().strip()
     frontds = json.loads(get(address, "/v1/connections"))["frontds"]
     return [each for frontd in frontds for each in frontd["connections"]]
-
-
-def with_old_data(*options: str) -> Node:
-    """Return a node that has the data of the first release, at level 2."""
-    node = Node(*options)
-    with tarfile.open(HERE / "../compat/80771a3/data.tar.xz") as archive:
-        archive.extractall(node.dir)
-    return node
-
-
-def level(node: Node) -> int:
-    return int(re.findall(r'"level": *(\d)', attempt(node, "cluster", "status", "-o", "json")[1])[0])
 
 
 def test_metrics_count_and_are_in_the_manual(node: Node) -> None:
@@ -225,64 +212,10 @@ def test_a_gateway_that_hangs_or_cannot_start_again_is_reported(_: Node) -> None
         assert says(0, "ok", "cluster", "status")
 
 
-def test_a_lone_node_with_old_data_raises_its_level_only_when_a_client_needs_it(_: Node) -> None:
-    with with_old_data() as node:
-        node.adminctl("stream", "ensure", "old")
-        node.adminctl("pub", "old", "a")
-        assert nats(node, "core", "plain") == "x" and kcat(node, "-C", "-t", "old", "-e") == "a\n"
-        node.adminctl("down")
-        assert "you cannot go back" in attempt(node, "up", "--detach")[1]
-        assert level(node) == 2
-        kcat(node, "-P", "-t", "old", "-X", "retries=0", stdin="b\n")
-        assert level(node) == 3 and node.adminctl("read", "old") == "a\nb\n"
-        node.adminctl("down")
-        assert "no SCRAM" in attempt(node, "up", "--detach")[1] and level(node) == 3
-    with with_old_data() as node:
-        assert nats(node, "core", "ann@example:80") == "x" and level(node) == 2
-
-
-def test_a_lone_node_does_not_ask_for_an_upgrade_while_raftd_hangs(_: Node) -> None:
-    def post(what: str, body: object) -> Any:
-        address = (node.dir / "run/frontd-0.address").read_text().strip()
-        url = f"http://{address}/v1/streams/old/groups/g/{what}"
-        return json.loads(run("curl", "-sS", url, "-d", json.dumps(body)))
-
-    with with_old_data() as node:
-        node.adminctl("stream", "ensure", "old")
-        node.adminctl("stream", "ensure", "copy")
-        node.adminctl("pub", "old", "a")
-        receipts = [message["receipt"] for message in post("fetch?wait=30s", {})["messages"]]
-        outputs = [{"stream": "copy", "records": [{"payload": "a"}]}]
-        work = {"receipts": receipts, "outputs": outputs}
-        with node.hang("raftd"):
-            assert post("commit", work)["detail"] == "raftd is not reachable"
-        wait_for(lambda: "error" not in post("commit", work))
-        assert level(node) == 3 and node.adminctl("read", "copy") == "a\n"
-
-
 def test_names_that_do_not_fit_into_the_certificate_are_logged(_: Node) -> None:
     names = ",".join(f"n{i}.example" for i in range(20))
     with Node("--nats-port", "0", env={"RAILGUN_FRONTD_TLS_NAMES": names}) as node:
         wait_for(lambda: re.search(r'left_out="n1\d.*,n19.example"', node.log()))
-
-
-def test_a_cluster_with_old_data_says_what_to_run(_: Node) -> None:
-    remedy = "cluster upgrade"
-    with with_old_data("--nats-port", "0", "--kafka-port", "0", "--cluster-port", "7500") as node:
-        token = node.adminctl("cluster", "token").strip()
-        with Node("--cluster-port", "7600", "--join", token):
-            node.adminctl("stream", "ensure", "old")
-            node.adminctl("down")
-            assert remedy in attempt(node, "up", "--detach")[1]
-            wait_for(lambda: "old_level" in attempt(node, "cluster", "status", "-o", "json")[1])
-            assert remedy in attempt(node, "status")[1]
-            assert remedy in nats(node, "create", "new")
-            assert "format on broker" in kcat_fails(node, "-P", "-t", "old") and remedy in node.log()
-            assert level(node) == 2
-            node.adminctl("cluster", "upgrade")
-            kcat(node, "-P", "-t", "old", stdin="b\n")
-            assert nats(node, "create", "new") == "1 1 shop 7"
-            assert remedy not in attempt(node, "status")[1]
 
 
 if __name__ == "__main__":

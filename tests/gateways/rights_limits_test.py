@@ -15,7 +15,6 @@ from kafka_txn_test import Producer
 from kafka_wire_test import Client
 from nats_link import Link, is_success
 from nats_test import token_of
-from operate_test import with_old_data
 from rights_kafka import FIRST, NO, NULL, WAIT, WHOLE, ask, errors
 from user_rights import replace_rights
 
@@ -180,25 +179,21 @@ def test_a_long_group_is_stored_under_its_start_and_its_hash(node: Node) -> None
         assert native in node.adminctl("-o", "json", "group", "ls", "long")
 
 
-def test_below_level_5_a_deny_ends_only_the_subscription_of_a_queue_member(_: Node) -> None:
-    with with_old_data("--nats-port", "0") as node:
-        member = Link(node.address("nats"), token_of(node, "quin", "--role=read"))
-        with Node("--join", node.adminctl("cluster", "token").strip(), "--cluster-port", "22700"):
-            wait_for(lambda: node.adminctl("node", "ls").count(" up ") == 2)
-            assert member.ask("SUB e.> q 1") == []
-            node.adminctl("user", "set", "quin", "--role=read", *rules("deny sub topic:e.pay"))
-            assert 'Permissions Violation for Subscription to "e.>"' in member.next()
-            assert member.ask("SUB e.x q 2") == []
+def earlier_user(node: Node, name: str, rights: dict[str, object]) -> Client:
+    """Add a user as a restore does, with rights that were saved below level 5."""
+    root = rights_native.Link(node, token_of(node, f"root-{name}", "--role=root"))
+    user = {"op": "ADD_USER", "user": name, "namespace": "default", "earlier_rules": 1}
+    assert "access_ok" in root.ask("access", user | rights)
+    return Client(node).log_in(node.adminctl("user", "token", "add", name))
 
 
 def test_earlier_users_get_the_earlier_answers(_: Node) -> None:
-    given = rules("allow consume stream:missing", "allow sub stream:t.*")
-    denied = "dee", "--role=read", *rules("deny sub stream:pay")
-    with with_old_data("--kafka-port", "0") as node:
+    given = ["allow consume stream:missing", "allow sub stream:t.*"]
+    with Node("--kafka-port", "0") as node:
         node.adminctl("stream", "ensure", "pay")
-        ruled, reader = kafka_user(node, "ed", *given), kafka_user(node, "rita", "--role=read")
-        node.adminctl("user", "add", *denied)
-        node.adminctl("cluster", "upgrade")
+        ruled = earlier_user(node, "ed", {"rules": given})
+        reader = earlier_user(node, "rita", {"roles": "read"})
+        earlier_user(node, "dee", {"roles": "read", "rules": "deny sub stream:pay"})
         assert Client(node).commit("g", "pay", 1).error() == 0
         for client in ruled, reader:
             described = ask(client, 15, 5, ["g"], NO)
@@ -207,7 +202,7 @@ def test_earlier_users_get_the_earlier_answers(_: Node) -> None:
             assert beat(client, "g") == NOT_GROUP and describe(client) == SECURITY_DISABLED
         node.adminctl("group", "ensure", "pay", "work", "--dlq", "t.dead")
         assert reads(node, "ed", "t._p1") and not reads(node, "dee", "t.dead")
-        save = node.command("user", "set", "ed", *given)
+        save = node.command("user", "set", "ed", *rules(*given))
         assert b"such as t._p1" in subprocess.run(save, capture_output=True, check=True).stderr
         assert describe(ruled) == NOT_CLUSTER and not reads(node, "dee", "t.dead")
         assert beat(ruled, "g") == UNKNOWN_MEMBER and not reads(node, "ed", "t._p1")

@@ -38,9 +38,12 @@ def varint(number: int) -> bytes:
 
 
 def encode(message: str, fields: Fields) -> bytes:
-    """A repeated field has one value."""
+    """A repeated field has one value, or a list."""
     out = b""
     for name, value in fields.items():
+        if isinstance(value, list):
+            out += b"".join(encode(message, {name: each}) for each in value)
+            continue
         kind, number = FIELDS[message][name]
         if isinstance(value, dict):
             value = encode(kind, value)

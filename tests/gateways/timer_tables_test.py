@@ -4,7 +4,6 @@ import subprocess
 
 from gateway_node import PATIENCE, Node, main, wait_for
 from nats_test import token_of
-from operate_test import level, with_old_data
 from rights_native import ERRORS, Fields, Link, decode
 
 DAY_MS = 86_400_000
@@ -155,17 +154,6 @@ def test_at_the_quota_schedules_wait_and_timers_can_be_cancelled(node: Node) -> 
     before = info(link, "q")["records"]
     node.adminctl("quota", "set", "small", "--bytes", "1M")
     wait_for(lambda: info(link, "q")["records"] > before)
-
-
-def test_a_plan_with_timers_raises_the_level_of_a_single_node(_: Node) -> None:
-    with with_old_data() as node:
-        node.adminctl("stream", "ensure", "first", "--recompress", "--timers", "false")
-        plan = node.dir / "plan.conf"
-        plan.write_text('streams = ( { name = "planned"; timers = true; } );')
-        node.adminctl("stream", "ensure", "-f", str(plan), "--dry-run")
-        assert level(node) == 5
-        node.adminctl("stream", "ensure", "-f", str(plan))
-        assert level(node) == 6 and not put(Link(node, ""), "planned", "a")
 
 
 if __name__ == "__main__":

@@ -53,7 +53,7 @@ void neighbours_ask(struct neighbours *self, unsigned frontd, struct request *re
 /* Iterate over the neighbours with a session: start with *cursor = 0; returns -1 at the end. */
 int neighbours_next(const struct neighbours *self, unsigned *cursor);
 
-/* A frontd with subscribers announces its stop by an empty RsLost, which older ones ignore. It then
+/* A frontd with subscribers announces its stop by an empty RsLost. That frontd then
  * gets no more requests. Its clients answer those that they have, there or at their next frontd. */
 void neighbours_tell_stop(struct neighbours *self);
 void neighbours_on_stop(struct neighbours *self, const struct bus_link *link);

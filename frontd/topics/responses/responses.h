@@ -54,11 +54,12 @@ void responses_gone_from_here(struct responses *self, const struct run *run);
 
 /* --- from rgp/reply.c --- */
 /* Pass the message of a Reply to the request with this address, or to the one whose response stream
- * has this name, and answer the client. Return values: see session_handler_fn. */
-int responses_reply_to(struct session *session, const struct frame_view *view,
-                       struct payload *owner, const struct reply_to *address, struct span message);
-int responses_reply_named(struct session *session, const struct frame_view *view,
-                          struct payload *owner, struct span name, struct span message);
+ * has this name, and answer the client. Returns a frame result. */
+MUST_USE int responses_reply_to(struct session *session, const struct frame_view *view,
+                                struct payload *owner, const struct reply_to *address,
+                                struct span message);
+MUST_USE int responses_reply_named(struct session *session, const struct frame_view *view,
+                                   struct payload *owner, struct span name, struct span message);
 
 /* --- from others --- */
 /* The connection of a requester or responder is closed (session->is_dead). */

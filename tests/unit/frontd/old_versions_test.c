@@ -93,9 +93,7 @@ TEST(below_level_6_programs_are_sent_to_other_nodes)
     front_set_level(&front, CLUSTER_LEVEL_SIX - 1);
     (void) front_wait_for_log(&front, "old_level");
     ck_assert_int_eq(try_login(&front, member.token), -ERR_GOING_AWAY);
-    member_change(&member, RAILGUN__ACCESS__OP__SET_ROLES, "operator");
-    member_tell(&member, &front);
-    ck_assert_uint_eq(try_login(&front, member.token), OK);
+    ck_assert_uint_eq(try_login(&front, NULL), OK); /* on the node, no token means an operator */
     users_destroy(&member.users);
 }
 

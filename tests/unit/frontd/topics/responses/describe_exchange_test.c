@@ -125,12 +125,12 @@ TEST(describe_exchange_refuses_an_unknown_exchange)
 {
     struct client *client = client_open(0);
     fake.exchange_error = ERR_NOT_FOUND;
-    ck_assert_int_eq(describe(client, 9, "nothing"), 0);
+    ck_assert_int_eq(describe(client, 9, "nothing"), FRAME_ANSWERED);
     const struct sent *sent = client_next(client);
     ck_assert_ptr_nonnull(sent);
     ck_assert_uint_eq(sent->field, RAILGUN__FRAME__BODY_ERROR);
     fake.exchange_error = ERR_AGAIN; /* the catalogue is not available for a while */
-    ck_assert_int_eq(describe(client, 10, "nothing"), 0);
+    ck_assert_int_eq(describe(client, 10, "nothing"), FRAME_ANSWERED);
     ck_assert_ptr_nonnull(client_next(client));
 }
 

@@ -288,7 +288,7 @@ TEST(a_message_that_is_too_large_with_its_address_is_refused)
 TEST(a_request_without_a_corr_is_refused)
 {
     struct client *asker = responder_open(0);
-    ck_assert_int_eq(client_request(asker, 0, NULL), 0);
+    ck_assert_int_eq(client_request(asker, 0, NULL), FRAME_ANSWERED);
     ck_assert_uint_eq(client_given(asker), 0);
     expect_nothing(asker);
 }

@@ -405,7 +405,7 @@ TEST(a_frame_with_a_bad_message_and_a_receipt_is_refused)
     fake_message(&f.frame, "a", "2");
     fake_message(&f.frame, "a..b", "3");
     fake_message(&f.frame, "a", "4");
-    ck_assert_int_eq(fake_publish(f.publisher, 9, &f.frame), 0);
+    ck_assert_int_eq(fake_publish(f.publisher, 9, &f.frame), FRAME_ANSWERED);
     struct frame_view view;
     ck_assert(fake_frame(f.publisher, &view));
     f.publisher->out_read = 0;
@@ -446,7 +446,7 @@ TEST(an_error_names_the_limit)
     open_all(&f);
     fake_route("wide")->route.error = ERR_QUOTA;
     fake_message(&f.frame, "wide", "7");
-    ck_assert_int_eq(fake_publish(f.publisher, 1, &f.frame), 0);
+    ck_assert_int_eq(fake_publish(f.publisher, 1, &f.frame), FRAME_ANSWERED);
     fake_expect_error(f.publisher, 1, ERR_QUOTA, "message 0: the message has too many receivers");
 }
 
@@ -460,7 +460,7 @@ TEST(clients_may_not_set_reply_to)
     pb_append_bytes(&message, 5, span_of("forged"));
     fake_message(&f.frame, "a", "1");
     pb_append_bytes(&f.frame, 15, buf_span(&message));
-    ck_assert_int_eq(fake_publish(f.publisher, 1, &f.frame), 0);
+    ck_assert_int_eq(fake_publish(f.publisher, 1, &f.frame), FRAME_ANSWERED);
     fake_expect_error(f.publisher, 1, ERR_BAD_REQUEST,
                       "message 1: reply_to: clients may only set '>' and a topic");
 }
@@ -522,7 +522,7 @@ TEST(an_unknown_exchange_is_refused_once_the_catalogue_is_known)
     fake_route_plain(fake_route("a"), -1, &f.id, 1);
     fake_message(&f.frame, "a", "1");
     fake.exchange_error = ERR_NOT_FOUND;
-    ck_assert_int_eq(fake_publish(f.publisher, 5, &f.frame), 0);
+    ck_assert_int_eq(fake_publish(f.publisher, 5, &f.frame), FRAME_ANSWERED);
     fake_expect_error(f.publisher, 5, ERR_NOT_FOUND, "no such exchange");
     fake.exchange_error = ERR_AGAIN;
     ck_assert_int_eq(fake_publish(f.publisher, 6, &f.frame), 0);

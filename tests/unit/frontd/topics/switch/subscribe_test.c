@@ -63,40 +63,40 @@ TEST(errors_name_the_invalid_field)
     for (unsigned i = 0; i < 65; i++) {
         matchers[i] = bad;
     }
-    ck_assert_int_eq(subscribe(conn, 0, 1, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 0, 1, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 1, ERR_CHANNEL, "a channel number from 1 on is needed");
     message.matchers = matchers;
     message.n_matchers = 1;
-    ck_assert_int_eq(subscribe(conn, 1, 2, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 2, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 2, ERR_BAD_REQUEST, "matcher 0: empty word");
     message.n_matchers = 65;
-    ck_assert_int_eq(subscribe(conn, 1, 3, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 3, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 3, ERR_QUOTA, "matchers: at most 64");
     message.n_matchers = 1;
     matchers[0] = address;
-    ck_assert_int_eq(subscribe(conn, 1, 9, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 9, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 9, ERR_DENIED, "matcher: reply addresses cannot be subscribed to");
     message.n_matchers = 0;
     message.group = dotted;
-    ck_assert_int_eq(subscribe(conn, 1, 4, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 4, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 4, ERR_BAD_REQUEST, "group: empty word");
     message.group = NULL;
     message.has_policy = true;
     message.policy = (Railgun__EsSubscribe__Policy) 5;
-    ck_assert_int_eq(subscribe(conn, 1, 5, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 5, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 5, ERR_BAD_REQUEST, "policy: unknown");
     message.has_policy = false;
     message.has_sticky_by_key = true;
     message.sticky_by_key = true;
-    ck_assert_int_eq(subscribe(conn, 1, 6, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 6, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 6, ERR_BAD_REQUEST, "sticky_by_key: for groups only");
     message.sticky_by_key = false;
-    ck_assert_int_eq(subscribe(conn, 1, 0, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 0, &message), FRAME_ANSWERED);
     ck_assert_uint_eq(fake.added, 0);
     ck_assert_int_eq(subscribe(conn, 1, 7, &message), 0);
-    ck_assert_int_eq(subscribe(conn, 1, 8, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 8, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 8, ERR_CHANNEL, "the channel is in use");
-    ck_assert_int_eq(subscribe(conn, 2, 7, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 2, 7, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 7, ERR_BAD_REQUEST, "corr is in use by an open request");
     ck_assert_uint_eq(fake.added, 1);
 }
@@ -111,15 +111,15 @@ TEST(a_quota_error_names_the_limit)
     }
     ck_assert_uint_eq(fake.added, 20);
     ck_assert_ptr_nonnull(session_find_subscription(&conn->session, 20));
-    ck_assert_int_eq(subscribe(conn, 21, 21, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 21, 21, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 21, ERR_QUOTA, "subscriptions of one connection: at most 20");
     struct conn *other = fake_conn();
     fake.settings.subscriptions_total_max = 20;
-    ck_assert_int_eq(subscribe(other, 1, 1, &message), 0);
+    ck_assert_int_eq(subscribe(other, 1, 1, &message), FRAME_ANSWERED);
     fake_expect_error(other, 1, ERR_QUOTA, "subscriptions of all connections: at most 20");
     fake.settings.subscriptions_total_max = 100;
     fake.exchange.subscriptions_max = 20;
-    ck_assert_int_eq(subscribe(other, 1, 2, &message), 0);
+    ck_assert_int_eq(subscribe(other, 1, 2, &message), FRAME_ANSWERED);
     fake_expect_error(other, 2, ERR_QUOTA, "subscriptions of the exchange: at most 20");
     ck_assert_uint_eq(fake.exchange.references, 20);
     fake_close(&conn);
@@ -153,9 +153,9 @@ TEST(a_subscription_waits_for_the_first_catalogue)
     fake.exchange_error = ERR_AGAIN;
     ck_assert_int_eq(subscribe(conn, 1, 1, &message), ERR_AGAIN);
     fake.exchange_error = ERR_NO_QUORUM;
-    ck_assert_int_eq(subscribe(conn, 1, 1, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 1, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 1, ERR_NO_QUORUM, "raftd is not reachable");
     fake.exchange_error = ERR_NOT_FOUND;
-    ck_assert_int_eq(subscribe(conn, 1, 1, &message), 0);
+    ck_assert_int_eq(subscribe(conn, 1, 1, &message), FRAME_ANSWERED);
     fake_expect_error(conn, 1, ERR_NOT_FOUND, "no such exchange");
 }
