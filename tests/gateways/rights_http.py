@@ -17,7 +17,7 @@ def requests(_: Node) -> set[str]:
     """The WebSocket of NATS and AMQP's monitor have the logins and rows of their protocols."""
     names = set()
     others = {SOURCE / "frontd/nats/core/socket.c", SOURCE / "frontd/amqp/monitor/monitor.c"}
-    for file in set(SOURCE.glob("frontd/*/*.c")) - others:
+    for file in set(SOURCE.glob("frontd/**/*.c")) - others:
         text, port = file.read_text(), MONITOR * (file.parent.name == "nats_monitor")
         for name, start in re.findall(r'#define (\w+) +"(/[^"]*)"', text):
             text = text.replace(f'{name} "', f'"{start}')
