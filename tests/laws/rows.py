@@ -45,7 +45,7 @@ VALUES: dict[str, list[Any]] = {
 # No user sets these rows. Every stream goes through the step that does, so they meet all others.
 # Queues are streams of their own, whose other settings the gateway chooses.
 SET_BY = {
-    "restore from a file": r"stream (restoring|restored_end|epochs_above|awaits)",
+    "restore from a file": r"stream (restoring|restored_end|epochs_above|awaits|moved_to)",
     "planned switch": r"stream (copy_of|frozen|mirror\.(from|streams|exclude|max_lag_ms|secret))"
     "|group copied",
     "a topic of its own, in topics.py": r"stream partitions",
