@@ -36,8 +36,8 @@ static struct stream_spec_view spec_of_copy(const struct copy *self, struct span
     spec.has_restored_end = spec.has_epochs_above = false;
     spec.restored_end = spec.epochs_above = spec.replicas = spec.frozen = 0;
     spec.copy_of = self->mirror->name;
-    spec.has_bindings = spec.has_awaits = false;
-    spec.awaits = span_of("");
+    spec.has_bindings = spec.has_awaits = spec.has_moved_to = false;
+    spec.awaits = spec.moved_to = span_of("");
     spec.bindings = buf_span(&self->bindings);
     return spec;
 }

@@ -142,6 +142,7 @@ static void frontd_catalog_changed(struct frontd *self)
     if (!self->is_ready && !(has_old_level && frontd_is_starting(self))) {
         self->is_ready = true;
         self->ready_ms = loop_now_ms(self->loop);
+        self->mirror_users = catalog_mode(self->catalog)->mirror_users;
         log_info("the catalogue is known", "revision=%" PRIu64 " streams=%zu groups=%zu",
                  catalog_revision(self->catalog), catalog_stream_count(self->catalog),
                  catalog_group_count(self->catalog));

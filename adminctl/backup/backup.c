@@ -487,6 +487,7 @@ static int write_records_in_transit(struct writing *self)
 
 static int write_stream(struct writing *self)
 {
+    uint64_t series_us = moved_join_relay(self->ctl, &self->backup);
     int result = self->backup.spec->timers ? write_timers(self) : 0;
     if (result != 0) {
         return result;
@@ -496,6 +497,7 @@ static int write_stream(struct writing *self)
         return result;
     }
     settle(self);
+    self->backup.series_us = series_us;
     backup_name_groups(&self->backup, self->groups);
     self->partitions++;
     result = write_records_in_transit(self);

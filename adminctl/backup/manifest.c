@@ -88,6 +88,7 @@ static void put_stream_spec(struct output *out, Railgun__StreamSpec spec)
         spec.dedup = &dedup;
     }
     spec.awaits = NULL; /* the restore decides which streams this stream must wait for */
+    spec.moved_to = NULL;
     put_spec(out, &spec.base);
 }
 
@@ -181,6 +182,12 @@ void backup_write(const struct backup *self, struct buf *json)
     }
     if (self->exchanges.size != 0) {
         put_exchanges(out, buf_span(&self->exchanges));
+    }
+    if (self->own_end != 0 && self->own_end != self->next_offset) {
+        output_number(out, "own_end", self->own_end);
+    }
+    if (self->series_us != 0) {
+        output_number(out, "series_us", self->series_us);
     }
     if (self->target_count != 0 || self->moved_from != 0) {
         put_targets(out, self);
@@ -486,6 +493,10 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
             take_list(&reading, &self, take_group);
         } else if (is(field, "moved_from")) {
             self.moved_from = take_number(parser);
+        } else if (is(field, "own_end")) {
+            self.own_end = take_number(parser);
+        } else if (is(field, "series_us")) {
+            self.series_us = take_number(parser);
         } else if (is(field, "targets")) {
             take_list(&reading, &self, take_target);
         } else if (is(field, "exchanges")) {

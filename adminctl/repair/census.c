@@ -140,6 +140,7 @@ static int take_catalogue(struct census *self)
         }
         self->revision = answer->revision;
         self->is_on_hold = answer->on_hold;
+        self->holds_old_copy = answer->holds_old_copy;
         self->is_set_back = answer->set_back;
         more = answer->more && answer->n_streams != 0;
     }

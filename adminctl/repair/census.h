@@ -22,6 +22,7 @@ struct census {
     bool with_store;     /* also ask for the streams that only its catalogue has */
     bool gives_store_up; /* --without-store */
     bool is_on_hold;
+    bool holds_old_copy;           /* as in RepairOk */
     bool is_set_back;              /* the store may have changes that the catalogue has lost */
     const Railgun__RepairOk *lost; /* has the first of these; NULL: not asked */
     uint64_t revision;         /* logds answer only if they have this revision of the catalogue */

@@ -54,6 +54,7 @@ static const struct kind {
     {"stopped-replicas", "see the log of logd", CRC_LINE, true, false},
     {"journal/starts", "none: the directory counts as an old copy", CRC_LAST, true, false},
     {"starts-seen", BEGINS, CRC_LAST, false, false},
+    {"store-count", BEGINS, MESSAGE, false, false},
 };
 
 static const struct kind *kind_of(const char *name)

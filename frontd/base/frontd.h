@@ -92,7 +92,8 @@ struct frontd {
     struct shares *shares;
     struct cut_off *cut_off;
     struct quotas *quotas;
-    uint64_t ready_ms; /* loop time at which the catalogue became known */
+    uint64_t ready_ms;     /* loop time at which the catalogue became known */
+    uint64_t mirror_users; /* those that the catalogue had at that time */
     bool is_ready;
     bool is_draining;
     bool is_grace_over; /* draining, and the grace period is over: nothing new is accepted */

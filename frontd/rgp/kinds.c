@@ -4,6 +4,11 @@
 #include "common/base/err.h"
 #include "common/wire/filter_hint.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/copier_id.h"
+#include "common/wire/fields.h"
+#include "common/wire/message.h"
+#include "common/wire/scan.h"
+#include "common/wire/series.h"
 
 #include "frontd/rgp/admin.h"
 #include "frontd/rgp/timers.h"
@@ -47,6 +52,24 @@ static int check_read_state(struct session *self, const struct frame_view *view,
             self, view, ERR_UNSUPPORTED,
             "the mirror's site is too old for this source: upgrade it to 0.5.0 or later");
     }
+    return 0;
+}
+
+/* Bind a copier's ID to the session's user. */
+static int wrap_read_state(struct session *self, const struct frame_view *view,
+                           const Railgun__Frame *frame, const struct catalog_stream *stream,
+                           struct buf *meta)
+{
+    (void) view;
+    Railgun__ReadState ask = *frame->read_state;
+    Railgun__Copier copier;
+    if (ask.copier != NULL && ask.copier->end != SERIES_QUESTION) {
+        uint64_t id = copier_id_for(span_or_empty(self->who.user), ask.copier->id);
+        copier = (Railgun__Copier){MESSAGE(copier), WITH(id, id), WITH(end, ask.copier->end)};
+        ask.copier = &copier;
+    }
+    scan_pack(meta, &ask.base);
+    pb_append_bytes(meta, READ_STATE__STREAM_ID, uuid_span(&stream->id));
     return 0;
 }
 
@@ -104,7 +127,7 @@ static const struct frame_kind kinds[] = {
     [BODY(READ)] = {ACCESS_SUB, ABOUT_STREAM, .in_place = handle_read},
     [BODY(READ_STATE)] = {ACCESS_SUB, ABOUT_STREAM,
                           .logd = {BUS(LOG_READ_STATE), BODY(READ_STATE_OK), .is_safe = true,
-                                   .check = check_read_state}},
+                                   .check = check_read_state, .wrap = wrap_read_state}},
     [BODY(WATCH)] = {ACCESS_SUB, ABOUT_STREAM_GROUP, .handle = handle_watch},
     [BODY(ES_SUBSCRIBE)] = {ACCESS_SUB, ABOUT_TOPICS, .in_place = handle_es_subscribe},
     [BODY(CONSUME)] = {ACCESS_CONSUME, ABOUT_STREAM_GROUP, .handle = handle_consume,

@@ -1,8 +1,10 @@
-/* lost_site: see the header. Owns nothing. The mirror's user may only read, so it must never stop
- * the timers of a stream that it cannot read, nor those of a node that has run for long. */
+/* lost_site: see the header. Owns nothing. A mirror's user may only read. So it must never stop
+ * timers that it cannot read, nor those of a node that has run for long, nor any unless its mirror
+ * has copied timers before this node's start. */
 #include "frontd/rgp/lost_site.h"
 
 #include "common/base/clock.h"
+#include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
@@ -14,6 +16,7 @@
 #include "frontd/session/auth.h"
 
 enum { RETURNING_MS = 60000 }; /* for so long after its start, a node may be a lost site's */
+enum { USER_BITS = 6 };
 #define NOTE_AGAIN_US (UINT64_C(24) * 3600 * 1000000)
 
 /* The catalogue shows the result. If it does not, the next list asks again. */
@@ -30,6 +33,17 @@ static void tell_raftd(struct frontd *frontd, uint16_t type, struct span meta)
     if (to_raftd_has_room(frontd->raftd)) {
         to_raftd_ask(frontd->raftd, frontd_request_new(frontd, ignore_answer), type, meta);
     }
+}
+
+/* The bits that stand for the session's user in CatalogMode.mirror_users, a Bloom filter. */
+static uint64_t bits_of_user(const struct session *session)
+{
+    uint64_t hash = hash_bytes(span_or_empty(session->who.user), 0);
+    uint64_t bits = 0;
+    for (unsigned i = 0; i < USER_BITS; i++, hash /= 64) {
+        bits |= UINT64_C(1) << hash % 64;
+    }
+    return bits;
 }
 
 /* Returns NULL unless a stream of the session's namespace has this ID. */
@@ -71,15 +85,21 @@ bool lost_site_hear(struct session *session, const Railgun__List *list)
     if (!catalog_has_level(frontd->catalog, CLUSTER_LEVEL_SEVEN)) {
         return true;
     }
-    if (list->copies_timers && clock_real_us() > mode->mirrored_us + NOTE_AGAIN_US) {
+    uint64_t user = bits_of_user(session);
+    if (list->copies_timers && ((mode->mirror_users & user) != user ||
+                                clock_real_us() > mode->mirrored_us + NOTE_AGAIN_US)) {
         LOCAL_BUF(meta);
-        VIEW_WRITE(&meta, cluster, .op = RAILGUN__CLUSTER__OP__MIRROR_REPORT);
+        VIEW_WRITE(&meta, cluster, .op = RAILGUN__CLUSTER__OP__MIRROR_REPORT, .mirror_users = user);
         tell_raftd(frontd, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, buf_span(&meta));
     }
-    bool is_returning = loop_now_ms(frontd->loop) < frontd->ready_ms + RETURNING_MS;
+    bool is_returning = loop_now_ms(frontd->loop) < frontd->ready_ms + RETURNING_MS &&
+                        (frontd->mirror_users & user) == user;
     for (size_t i = 0; is_returning && i < list->n_promoted; i++) {
         const struct catalog_stream *table = find_table(session, list->promoted[i]);
         if (table != NULL && must_go_on_hold(session, table)) {
+            log_warn("timers go on hold, because a mirror has promoted their copy",
+                     "table=\"%.*s\" user=\"%s\"", (int) table->name.size, table->name.data,
+                     or_empty(session->who.user));
             put_on_hold(frontd, table);
             is_settled = false;
         }

@@ -240,7 +240,7 @@ static void answer_backup(struct groups *self, enum series_question question, ui
         append_needs(stream, state);
         return;
     }
-    VIEW_WRITE(state, source_state, .keep_from = series->file_end);
+    VIEW_WRITE(state, source_state, .keep_from = series->file_end, .series_us = series->began_us);
     append_ends(stream, series->fed != NULL ? series->fed : stream->outbox.fed, state);
     if (question != SERIES_STATE &&
         !keep_join_series(stream, question, self->acks_proposed, moves_messages(self))) {
@@ -314,11 +314,6 @@ void groups_handle_read_state(const struct request *request)
         answer_error(
             stream->logd, ticket,
             &(struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)});
-        return;
-    }
-    if (!ask->takes_jobs && !ask->has_ids) { /* its copy would lack timers and queues */
-        groups_refuse(self, ticket, ERR_UNSUPPORTED,
-                      "the site of the copy needs version 0.5.0 or later: upgrade it");
         return;
     }
     /* Only the catalogue has the groups that nobody has used. */

@@ -68,8 +68,10 @@ static int scan(struct remove_request *self, struct stream *stream, uint64_t end
     self->search.scanned = 0;
     self->search.found = &self->found;
     self->search.before = end;
+    keep_show(stream, self->keep == 0); /* kept records go too, but never count as the newest */
     int error = search_run(&self->search, stream, &self->at, STEP_RECORDS, STEP_BYTES, &pick,
                            &damaged_last);
+    keep_show(stream, false);
     pick_release(&pick);
     self->steps += error == 0;
     if (error == ERR_CORRUPT) {

@@ -64,6 +64,7 @@ int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *m
     }
     if (message->has_mirrored_us) {
         self->mode.mirrored_us = message->mirrored_us;
+        self->mode.mirror_users |= message->mirror_users;
     }
     catalog_tell_mode(self);
     return 0;

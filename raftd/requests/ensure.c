@@ -224,6 +224,9 @@ static const char *level_seven_feature(const struct ensure_request *request,
     if (request->wanted.numbers[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF) {
         return "a stream that refuses message IDs";
     }
+    if (request->wanted.numbers[SPEC_STREAM_MOVED_TO] != 0) {
+        return "a stream with moved_to";
+    }
     return request->wanted.numbers[SPEC_STREAM_AWAITS] != 0 ? "a stream that is on hold" : NULL;
 }
 

@@ -110,7 +110,8 @@ int handle_hold(struct raftd *self, struct call *call)
 int handle_mirror_report(struct raftd *self, struct call *call)
 {
     Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change),
-                                         WITH(mirrored_us, clock_real_us())};
+                                         WITH(mirrored_us, clock_real_us()),
+                                         WITH(mirror_users, call->cluster->mirror_users)};
     if (catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_SEVEN) {
         return ERR_UNSUPPORTED;
     }

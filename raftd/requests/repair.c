@@ -131,7 +131,9 @@ static int answer(struct raftd *self, const Railgun__Repair *repair, struct call
         put_lost(self, repair, &meta);
     }
     VIEW_WRITE(&meta, repair_ok, WITH(revision, catalog_revision(catalog)),
-               WITH(on_hold, catalog_is_on_hold(catalog)), .set_back = catch_up_is_due(catch_up));
+               WITH(on_hold, catalog_is_on_hold(catalog)), .set_back = catch_up_is_due(catch_up),
+               .holds_old_copy = raftd_incarnation(self) == 0 &&
+                                 catalog_mode(catalog)->hold_cause == HOLD_OLD_COPY);
     pb_end(&meta, ok);
     handle_cluster_answer(self, call->ticket, buf_span(&meta));
     return 0;
