@@ -78,6 +78,8 @@ struct backup {
     struct backup_group *groups;
     size_t group_count;
     uint64_t moved_from; /* the records from here on only repeat moves; 0: none do */
+    uint64_t own_end;    /* the same, also if the restore always repeats them; 0: not known */
+    uint64_t series_us;  /* of AMQP's relay, if it feeds this stream or is this stream; 0: none */
     struct backup_target *targets;
     size_t target_count;
 };

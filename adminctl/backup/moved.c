@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <poll.h>
 
+#include "common/base/clock.h"
+#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/gateways/amqp_names.h"
@@ -81,6 +83,34 @@ int moved_join_series(struct ctl *ctl, const char *stream)
                : 0;
 }
 
+static bool is_relay(const struct backup *backup)
+{
+    return strcmp(backup->name, AMQP_RELAY_STREAM) == 0;
+}
+
+static bool is_fed_by_relay(const struct backup *backup)
+{
+    return !is_relay(backup) &&
+           (backup->spec->queue || or_empty(backup->spec->bindings)[0] != '\0');
+}
+
+static uint64_t ask_relay(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__ReadStateOk, answer);
+    return ask_series(ctl, AMQP_RELAY_STREAM, SERIES_STATE, 0, NULL, &answer) == 0
+               ? answer->state->series_us
+               : 0;
+}
+
+uint64_t moved_join_relay(struct ctl *ctl, const struct backup *backup)
+{
+    if (!is_relay(backup) && !is_fed_by_relay(backup)) {
+        return 0;
+    }
+    (void) join(ctl, AMQP_RELAY_STREAM, SERIES_JOIN); /* it may have left the series */
+    return ask_relay(ctl);
+}
+
 /* --- the backup --- */
 
 static void note_target(struct ctl *ctl, struct backup *backup, const Railgun__StreamEnd *need,
@@ -115,8 +145,12 @@ static int note_moves(struct ctl *ctl, struct backup *backup, const Railgun__Sou
             note_target(ctl, backup, list->needs[i], series->state);
         }
     }
+    backup->own_end = backup->next_offset;
+    if (is_relay(backup) && backup->series_us != 0 && ask_relay(ctl) != backup->series_us) {
+        backup->series_us = clock_real_us(); /* its series has ended, so it repeats nothing */
+    }
     /* The file of a queue or of the relay always repeats: it does not know the last target. */
-    if (backup->spec->queue || strcmp(backup->name, AMQP_RELAY_STREAM) == 0) {
+    if (backup->spec->queue || is_relay(backup)) {
         return result;
     }
     backup->moved_from = backup->spec->retention != 0 && !list->needs_all ? backup->next_offset : 0;
@@ -197,43 +231,73 @@ static void set_back(struct backup *backup, struct backup_group *group, uint64_t
     group->position = min_u64(group->position, max_u64(floor, backup->first_offset - 1));
 }
 
+static void warn_of_loss(struct span source, const char *target, uint64_t first, uint64_t end)
+{
+    ctl_note("warning: messages may be lost: '%.*s' has moved them to the offsets %" PRIu64
+             " to %" PRIu64 " of '%s', whose file is too old. Restore a newer file of '%s', or "
+             "process the messages again",
+             (int) source.size, source.data, first, end - 1, target, target);
+}
+
+/* Take a line of `moved_to`, and return its name. */
+static struct span take_demand(struct span *lines, uint64_t *ret_number)
+{
+    struct span line = str_take(lines, '\n');
+    return str_to_u64(str_take(&line, ' '), ret_number) == 0 ? line : (struct span){0};
+}
+
+/* Where the file of a restored stream ended, without its repeats; 0: it was not restored. */
+static uint64_t restored_end(const Railgun__StreamSpec *spec)
+{
+    uint64_t end = 0;
+    for (struct span lines = span_or_empty(spec->moved_to); lines.size != 0;) {
+        if (span_is(take_demand(&lines, &end), "=")) {
+            return end;
+        }
+    }
+    return spec->restored_end;
+}
+
 /* Find the offset from which on the target lacks its records. If it is not restored yet, that is
- * the end of its file. */
-static int find_end(struct ctl *ctl, const struct backup *backup,
-                    const struct backup_target *target, uint64_t *ret_end, bool *lacks_moves)
+ * the end of its file of the same series, and *ret_is_back is false. */
+static int find_end(struct ctl *ctl, const struct backup_target *target, uint64_t *ret_end,
+                    bool *ret_is_back)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, found);
     int result = stored_find(ctl, target->name, NULL, &found);
-    *ret_end = target->file_end != 0 ? target->file_end : UINT64_MAX;
-    if (found == NULL || found->stream->spec == NULL) {
-        return result;
+    const Railgun__StreamInfo *stream = found != NULL ? found->stream : NULL;
+    *ret_is_back = stream != NULL && stream->spec != NULL;
+    if (*ret_is_back && span_equal(bytes_of(stream->stream_id), uuid_span(&target->stream_id))) {
+        *ret_end = stream->next_offset;
+        return 0;
     }
-    const Railgun__StreamSpec *spec = found->stream->spec;
-    uint64_t end = spec->restored_end;
-    if (span_equal(bytes_of(found->stream->stream_id), uuid_span(&target->stream_id))) {
-        *ret_end = found->stream->next_offset;
-    } else if (end != 0) { /* the last records of a work queue's file may be repeats */
-        *ret_end = spec->retention != 0 ? min_u64(*ret_end, end) : end;
+    *ret_end = *ret_is_back ? restored_end(stream->spec) : 0;
+    *ret_is_back = *ret_end != 0;
+    if (!*ret_is_back) {
+        *ret_end = target->file_end != 0 ? target->file_end : UINT64_MAX;
     }
-    if (*ret_end < target->repeats_from && end != 0 && end < target->repeats_from) {
-        ctl_note("warning: messages may be lost: '%s' has moved them to the offsets %" PRIu64
-                 " to %" PRIu64 " of '%s', whose file is too old. Restore a newer file of '%s', or "
-                 "process the messages again",
-                 backup->name, end, target->repeats_from - 1, target->name, target->name);
-        *lacks_moves = true;
-    }
-    return 0;
+    return result;
 }
 
-int moved_choose_repeats(struct ctl *ctl, struct backup *backup, bool *lacks_moves)
+int moved_choose_repeats(struct ctl *ctl, struct backup *backup, struct buf *demands,
+                         bool *lacks_moves)
 {
     bool repeats = false;
     for (size_t i = 0; i < backup->target_count; i++) {
         const struct backup_target *target = &backup->targets[i];
         uint64_t end = 0;
-        int result = find_end(ctl, backup, target, &end, lacks_moves);
+        bool is_back = false;
+        int result = find_end(ctl, target, &end, &is_back);
         if (result != 0) {
             return result;
+        }
+        bool repeats_these = end < target->end || backup->spec->queue;
+        if (!is_back) {
+            buf_printf(demands, "%" PRIu64 " %s\n",
+                       repeats_these ? target->repeats_from : target->end, target->name);
+        } else if (end < target->repeats_from) {
+            warn_of_loss(span_of(backup->name), target->name, end, target->repeats_from);
+            *lacks_moves = true;
         }
         repeats |= end < target->end;
         for (size_t k = 0; end < target->end && k < backup->group_count; k++) {
@@ -247,5 +311,70 @@ int moved_choose_repeats(struct ctl *ctl, struct backup *backup, bool *lacks_mov
     if (!repeats && backup->moved_from != 0) {
         backup->next_offset = backup->moved_from;
     }
+    if (backup->own_end != 0 && backup->own_end != backup->next_offset) {
+        buf_printf(demands, "%" PRIu64 " =\n", backup->own_end);
+    }
+    if (is_relay(backup) && backup->series_us != 0 && backup->next_offset > 1) {
+        buf_printf(demands, "%" PRIu64 " *\n", backup->series_us);
+    }
     return 0;
+}
+
+void moved_leave_demands(struct ctl *ctl, struct backup *backup, struct span lines)
+{
+    MEM_FREE(backup->spec->moved_to);
+    if (lines.size == 0) {
+        return;
+    }
+    Railgun__StreamSpec spec = {MESSAGE(stream_spec), .moved_to = mem_text(lines.data, lines.size)};
+    Railgun__Ensure check = {MESSAGE(ensure),
+                             WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                             WITH(mode, RAILGUN__ENSURE__MODE__MODE_CHECK),
+                             WITH(version, 1),
+                             .name = backup->name,
+                             .stream = &spec};
+    if (ASK_QUIETLY(ctl, &check, NULL, NULL) == ERR_UNSUPPORTED) {
+        MEM_FREE(spec.moved_to);
+    }
+    backup->spec->moved_to = spec.moved_to;
+}
+
+static int append_demands(void *ud, const Railgun__ListItem *item)
+{
+    for (struct span lines = span_or_empty(item->spec != NULL ? item->spec->moved_to : NULL);
+         lines.size != 0;) {
+        struct span line = str_take(&lines, '\n');
+        buf_printf(ud, "%s %.*s\n", item->name, (int) line.size, line.data);
+    }
+    return 0;
+}
+
+int moved_list_demands(struct ctl *ctl, struct buf *out)
+{
+    Railgun__List list = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                          WITH(routes, true)};
+    return namespaces_walk(ctl, &list, "list the streams", append_demands, out);
+}
+
+bool moved_are_missing(const struct backup *backup, struct span demands)
+{
+    uint64_t end = backup->own_end != 0 ? backup->own_end : backup->next_offset;
+    bool are_missing = false;
+    while (demands.size != 0) {
+        uint64_t number = 0;
+        struct span source = str_take(&demands, ' ');
+        struct span name = take_demand(&demands, &number);
+        if (span_is(name, backup->name) && end < number) {
+            warn_of_loss(source, backup->name, end, number);
+            are_missing = true;
+        } else if (span_is(name, "*") && is_fed_by_relay(backup) && backup->series_us < number) {
+            ctl_note("warning: messages may be lost: the file of '%s' is from an earlier series "
+                     "than that of '" AMQP_RELAY_STREAM
+                     "', so it may lack dead letters and delayed "
+                     "messages. Restore a file that was made after %s",
+                     backup->name, TIME_TEXT(number));
+            are_missing = true;
+        }
+    }
+    return are_missing;
 }

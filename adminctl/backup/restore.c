@@ -324,14 +324,21 @@ static int fill(struct restore *self)
     return result;
 }
 
+static int build_parts(struct restore *self)
+{
+    int result = each_closed(self, "created stream", false, create_part);
+    result = result == 0 ? fill(self) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = each_closed(self, "groups of stream", false, restoring_add_groups);
+    return result == 0 ? each_closed(self, "opened stream", true, open_part) : result;
+}
+
 static int build(struct restore *self)
 {
     const char *topic = self->parts[0].stream;
-    int result = each_closed(self, "created stream", false, create_part);
-    result = result == 0 ? fill(self) : result;
-    result =
-        result == 0 ? each_closed(self, "groups of stream", false, restoring_add_groups) : result;
-    result = result == 0 ? each_closed(self, "opened stream", true, open_part) : result;
+    int result = build_parts(self);
     if (result != 0 && self->count > 1 && !uuid_is_nil(&self->parts[0].stream_id)) {
         ctl_note("'%s' is not complete, and stays closed until you repeat the command. To give up: "
                  "%s",
@@ -368,25 +375,50 @@ static int show(const struct restore *self)
     return report_end(&out);
 }
 
-static int restore_run(struct restore *self)
+/* Compare the file with the restored streams that exchange moved messages with it. */
+static int check_moves(struct restore *self, bool *lacks_moves)
 {
     struct ctl *ctl = self->from.ctl;
+    LOCAL_BUF(of_others);
+    LOCAL_BUF(own);
+    int result = moved_list_demands(ctl, &of_others);
+    for (uint32_t i = 0; result == 0 && i < self->count; i++) {
+        *lacks_moves |= moved_are_missing(&self->parts[i].backup, buf_span(&of_others));
+        result = moved_choose_repeats(ctl, &self->parts[i].backup, &own, lacks_moves);
+    }
+    moved_leave_demands(ctl, &self->parts[0].backup, buf_span(&own)); /* lists show partition 0 */
+    return result;
+}
+
+static int prepare(struct restore *self, bool *lacks_moves)
+{
+    choose_names(self);
+    int result = rebuild_check(self->from.ctl, self->parts[0].stream);
+    result = result == 0 ? check_moves(self, lacks_moves) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = self->count > 1 ? check_names(self) : 0;
+    result = result == 0 ? choose_max_age(self) : result;
+    return result == 0 ? awaits_prepare(&self->parts[0]) : result;
+}
+
+static int restore_run(struct restore *self)
+{
     const struct restoring *first = &self->parts[0];
     bool is_whole = true;
     bool lacks_moves = false;
-    choose_names(self);
-    int result = rebuild_check(ctl, first->stream);
-    for (uint32_t i = 0; result == 0 && i < self->count; i++) {
-        result = moved_choose_repeats(ctl, &self->parts[i].backup, &lacks_moves);
-    }
-    result = result == 0 && self->count > 1 ? check_names(self) : result;
-    result = result == 0 ? choose_max_age(self) : result;
-    result = result == 0 ? awaits_prepare(&self->parts[0]) : result;
+    int result = prepare(self, &lacks_moves);
     result = result == 0 ? build(self) : result;
-    result = result == 0 ? awaits_finish(first) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = awaits_finish(first);
     result = result == 0 ? show(self) : result;
-    result =
-        result == 0 ? rebuild_check_topic(ctl, first->stream, &first->backup, &is_whole) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = rebuild_check_topic(self->from.ctl, first->stream, &first->backup, &is_whole);
     bool is_partial = (!is_whole && given_partition == NOT_GIVEN) || rebuild_has_omitted();
     return result == 0 && (is_partial || lacks_moves) ? CTL_FAILED : result;
 }

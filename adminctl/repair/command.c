@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/gateways/timer_table.h"
+#include "common/wire/mode.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
@@ -326,7 +327,10 @@ static int run(struct repairing *self)
 {
     struct census *census = &self->census;
     int result = census->gives_store_up ? 0 : has_store(census->ctl, &census->with_store);
-    result = result == 0 ? census_take(census) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = census_take(census);
     result = result == 0 ? select_streams(self) : result;
     if (result != 0) {
         return result;
@@ -344,6 +348,35 @@ static int run(struct repairing *self)
     }
     return census_end_set_back(census, census->gives_store_up ? RAILGUN__REPAIR__STEP__GIVE_UP
                                                               : RAILGUN__REPAIR__STEP__CATCH_UP);
+}
+
+/* A lone node's recovery from an old copy of its disks is complete with its last repair. An old copy
+ * that needed no repair has only lost its store, and stays on hold until the take-over. */
+static int end_hold(struct repairing *self)
+{
+    struct census *census = &self->census;
+    bool has_taken_store = census->is_set_back && self->name == NULL && census->accepts_loss;
+    bool has_repaired = has_taken_store;
+    for (size_t i = 0; i < self->count; i++) {
+        has_repaired |= self->repairs[i].state == REPAIR_DONE;
+    }
+    bool is_due =
+        !census->holds_old_copy || !has_repaired || (census->is_set_back && !has_taken_store);
+    int result = is_due ? 0 : stream_repair_check_hold(census->ctl, &is_due);
+    if (result != 0) {
+        return result;
+    }
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__RESUME),
+                                WITH(hold, HOLD_OLD_COPY)};
+    /* An operator may repair, but only root may end a hold. */
+    if (is_due || ASK_QUIETLY(census->ctl, &request, NULL, NULL) != 0) {
+        ctl_note("the cluster is still on hold. Check users, tokens and fences, and then run: "
+                 "adminctl cluster resume");
+    } else {
+        ctl_note("the hold has ended. Check users, tokens and fences: they may be older than "
+                 "your last changes");
+    }
+    return 0;
 }
 
 static bool given_all;
@@ -378,8 +411,7 @@ static int stream_repair(struct ctl *ctl)
     int result = ctl_connect(ctl);
     result = result == 0 ? run(&repairing) : result;
     if (result == 0 && repairing.census.is_on_hold) {
-        ctl_note("the cluster is still on hold. Check users, tokens and fences, and then run: "
-                 "adminctl cluster resume");
+        result = end_hold(&repairing);
     }
     for (size_t i = 0; i < repairing.count; i++) {
         buf_release(&repairing.repairs[i].replicas);
@@ -460,7 +492,8 @@ const struct command repair_commands[] = {
          "offset `lost_from` on are lost, and their offsets are used again. So the stream gets a "
          "new ID, and readers get STREAM_CHANGED. Groups keep their positions. The stream then "
          "gets its other replicas again.\nAfter `cluster recover` or `node restored`, it also "
-         "enters what the catalogue has lost, from the replicas and the store.\nExit code 4: "
+         "enters what the catalogue has lost, from the replicas and the store. On a single "
+         "node, the last repair ends the hold.\nExit code 4: "
          "streams need a repair, but --accept-loss was not given. The command can be interrupted "
          "and repeated.",
      OPTIONS(stream_repair_specs),

@@ -405,13 +405,15 @@ int left_behind_find(struct left_behind *self)
     self->census.ctl = self->ctl;
     self->families = hash_new();
     int result = lost_own_cluster(self->ctl, &own);
+    if (result != 0) {
+        return result;
+    }
     if (uuid_is_nil(&self->former) && !lost_predecessor(self->restored, &self->former)) {
         self->former = own;
     }
     self->wish = (struct lost_wish){
         .cluster = self->former, .is_own = uuid_equal(&self->former, &own), .hides_deleted = true};
-    result =
-        result == 0 ? lost_live_find(self->ctl, self->masters, &self->wish, &self->live) : result;
+    result = lost_live_find(self->ctl, self->masters, &self->wish, &self->live);
     result = result == 0 ? find_relation(self, &own) : result;
     result = result == 0 ? census_take(&self->census) : result;
     if (result != 0) {
@@ -434,7 +436,8 @@ static bool has_later_revision(const struct left_behind *self, const struct lost
  * original has run on. If it had this cluster's mark, it has ended before this copy was started. */
 static bool has_outlived_copy(const struct left_behind *self)
 {
-    return self->lacks_records && (self->is_last_owner || !self->has_own_records);
+    return self->is_old_copy ||
+           (self->lacks_records && (self->is_last_owner || !self->has_own_records));
 }
 
 static bool may_take_catalogue(const struct left_behind *self)

@@ -34,6 +34,7 @@ struct left_behind {
     const Railgun__StoreRestored *restored;
     bool is_last_owner; /* the object `owner` has this cluster's mark */
     bool uploads;       /* and the cluster has been uploading until now */
+    bool is_old_copy;   /* raftd has proof that the last owner went on from these disks */
     bool takes_nothing; /* the operator gives up all that the store has more */
 
     struct census census;

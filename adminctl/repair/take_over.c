@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/wire/scan.h"
 
@@ -18,10 +19,18 @@
 #include "adminctl/repair/take_newer.h"
 #include "adminctl/store/key_file.h"
 #include "adminctl/store/reader.h"
+#include "adminctl/store/saved_users.h"
 #include "adminctl/store/store.h"
 #include "adminctl/store/store_hold.h"
 
-enum { LOOK_MS = 50, FENCE_MS = 120000, OWNER_BYTES = 80, OWNER_MARK_BYTES = 53 };
+enum {
+    LOOK_MS = 50,
+    FENCE_MS = 120000,
+    OWNER_BYTES = 80,
+    OWNER_MARK_BYTES = 53, /* the cluster's ID and its mark */
+    OWNER_LOOK_MS_MAX = 60000,
+    LAST_UPLOADS_MS = 1000, /* for those that are under way when the former owner stops */
+};
 
 static bool given_sure;
 static bool given_loss;
@@ -40,8 +49,9 @@ struct taking {
     struct buf keys;   /* the given master keys, and then the cluster's */
     size_t given_size; /* of `keys` */
     struct uuid former;
-    bool is_last_owner; /* these two as in struct left_behind */
+    bool is_last_owner; /* these three as in struct left_behind */
     bool uploads;
+    bool is_old_copy;
     bool is_incomplete; /* the store has lost some of what was taken */
 };
 
@@ -77,12 +87,11 @@ static int prepare(struct taking *self, Railgun__ClusterOk **ret_answer)
     return result;
 }
 
-/* Append the beginning of the object `owner`: the cluster's ID and mark, if it exists. */
-static int read_mark(struct ctl *ctl, struct buf *out)
+/* Append the object `owner` (raftd/store/ownership.h), if it exists. */
+static int read_owner(struct ctl *ctl, struct buf *out)
 {
     char *refusal = NULL;
     int result = lost_read(ctl, "owner", 0, OWNER_BYTES, out, &refusal);
-    out->size = out->size < OWNER_MARK_BYTES ? out->size : OWNER_MARK_BYTES;
     if (result == 0 && refusal != NULL) {
         result = ctl_refuse(ERR_TIER_UNAVAILABLE,
                             "the store does not say who owns it: %s. Repeat the command", refusal);
@@ -98,7 +107,7 @@ static int find_former(struct taking *self, Railgun__ClusterOk **ret_answer)
     LOCAL_BUF(mark);
     int result = store_ask(self->ctl, RAILGUN__CLUSTER__OP__STORE_KEY, "use the store", ret_answer);
     result = result == 0 ? lost_own_cluster(self->ctl, &own) : result;
-    result = result == 0 ? read_mark(self->ctl, &mark) : result;
+    result = result == 0 ? read_owner(self->ctl, &mark) : result;
     if (result != 0 || (*ret_answer)->store == NULL) {
         return result != 0 ? result : ctl_refuse(ERR_NOT_FOUND, "the store was just unset");
     }
@@ -107,6 +116,7 @@ static int find_former(struct taking *self, Railgun__ClusterOk **ret_answer)
     (void) uuid_parse(str_take(&rest, ' '), &self->former); /* else it stays nil */
     buf_append(&self->keys, bytes_of(store->master_key));
     OPENSSL_cleanse(store->master_key.data, store->master_key.len);
+    self->is_old_copy = store->is_ahead;
     if (!uuid_equal(&self->former, &own)) {
         self->is_last_owner = self->uploads = false;
     } else if (store->has_taking_from) {
@@ -129,7 +139,30 @@ static int refuse(const struct left_behind *found, const char *losses)
               "has, delete the stream here, and repeat the command");
 }
 
-/* `is_last`: no further look at the store follows. */
+static int take_found(struct taking *self, struct left_behind *found, bool is_last)
+{
+    LOCAL_BUF(losses);
+    bool is_complete = true;
+    left_behind_put_losses(found, &losses);
+    if (losses.size != 0 && !given_loss) {
+        return refuse(found, buf_text(&losses));
+    }
+    if (losses.size != 0 && is_last) {
+        ctl_note("the take-over gives up what only the store has of:%s", buf_text(&losses));
+    }
+    /* The catalogue comes first: the records tell whether the store's catalogue is newer. */
+    int result = newer_users_take(found);
+    if (result == 0 && left_behind_has_catalogue(found)) {
+        result = lost_settings(self->ctl, &found->live.copies[0]->mode.settings);
+    }
+    result = result == 0 ? newer_routes_take(found) : result;
+    result = result == 0 ? take_newer_streams(found, &is_complete) : result;
+    self->is_incomplete |= !is_complete;
+    return result;
+}
+
+/* Compare the store with this cluster, and take what is newer there. `is_last`: no further
+ * comparison follows. */
 static int take_newer(struct taking *self, const Railgun__StoreRestored *restored, bool is_last)
 {
     struct left_behind found = {.ctl = self->ctl,
@@ -138,41 +171,47 @@ static int take_newer(struct taking *self, const Railgun__StoreRestored *restore
                                 .restored = restored,
                                 .takes_nothing = given_nothing,
                                 .is_last_owner = self->is_last_owner,
-                                .uploads = self->uploads};
-    LOCAL_BUF(losses);
-    bool is_complete = true;
+                                .uploads = self->uploads,
+                                .is_old_copy = self->is_old_copy};
     int result = left_behind_find(&found);
-    if (result == 0) {
-        left_behind_put_losses(&found, &losses);
-    }
-    if (result == 0 && losses.size != 0 && !given_loss) {
-        result = refuse(&found, buf_text(&losses));
-    }
-    if (result == 0 && losses.size != 0 && is_last) {
-        ctl_note("the take-over gives up what only the store has of:%s", buf_text(&losses));
-    }
-    /* These two come first: the catalogue's revision and the records tell whether the store's is newer. */
-    result = result == 0 ? newer_users_take(&found) : result;
-    result = result == 0 ? newer_routes_take(&found) : result;
-    result = result == 0 ? take_newer_streams(&found, &is_complete) : result;
-    self->is_incomplete |= !is_complete;
+    result = result == 0 ? take_found(self, &found, is_last) : result;
     left_behind_release(&found);
     return result;
 }
 
+/* A former owner that still runs uploads until it next reads the object `owner`. Its text there
+ * ends with the time between two such looks. */
+static void await_former_owner(struct span owner)
+{
+    uint64_t look_ms = 0;
+    (void) str_take(&owner, '/'); /* the rest is that time */
+    if (str_to_u64(owner, &look_ms) != 0) {
+        return;
+    }
+    uint64_t wait_ms = min_u64(look_ms, OWNER_LOOK_MS_MAX) + LAST_UPLOADS_MS;
+    ctl_note("waiting %s for the last uploads of the former owner, in case it still runs",
+             DURATION_TEXT(wait_ms));
+    for (uint64_t until_ms = ctl_now_ms() + wait_ms; ctl_now_ms() < until_ms;) {
+        (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
+    }
+}
+
+/* Write this cluster's new mark to the store, and return when the former owner has stopped. */
 static int fence(struct taking *self)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     LOCAL_BUF(before);
     uint64_t until_ms = ctl_now_ms() + FENCE_MS;
-    int result = read_mark(self->ctl, &before);
+    int result = read_owner(self->ctl, &before);
     result = result == 0
                  ? send_step(self, RAILGUN__CLUSTER__TAKE_OVER_STEP__TAKE_OVER_FENCE, &answer)
                  : result;
     while (result == 0 && ctl_now_ms() < until_ms) {
         LOCAL_BUF(now);
-        result = read_mark(self->ctl, &now);
-        if (result == 0 && now.size != 0 && !span_equal(buf_span(&now), buf_span(&before))) {
+        result = read_owner(self->ctl, &now);
+        if (result == 0 && now.size >= OWNER_MARK_BYTES &&
+            !span_begins_with(buf_span(&before), span_make(now.data, OWNER_MARK_BYTES))) {
+            await_former_owner(self->uploads ? span_of("") : buf_span(&before));
             return 0;
         }
         (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
@@ -194,23 +233,32 @@ static int end_hold(struct ctl *ctl)
     return result == 0 && !awaits_repair ? store_hold_end(ctl) : result;
 }
 
-static int take(struct taking *self)
+/* Let the uploads begin, and end the hold. */
+static int finish(struct taking *self)
 {
-    LOCAL_MESSAGE(Railgun__ClusterOk, keyed);
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    int result = find_former(self, &keyed);
-    /* A snapshot of a running cluster has the owner's mark. It would begin to upload when its wait
-     * ends, even during the comparison or after a refusal. So then the fence comes first. */
-    bool waits = self->is_last_owner && !self->uploads;
-    result = result == 0 && !waits ? take_newer(self, keyed->store->restored, false) : result;
-    result = result == 0 ? fence(self) : result;
-    result = result == 0 ? take_newer(self, keyed->store->restored, true) : result;
-    result = result == 0
-                 ? send_step(self, RAILGUN__CLUSTER__TAKE_OVER_STEP__TAKE_OVER_FINISH, &answer)
-                 : result;
+    int result = send_step(self, RAILGUN__CLUSTER__TAKE_OVER_STEP__TAKE_OVER_FINISH, &answer);
     result = result == 0 ? end_hold(self->ctl) : result;
     result = result == 0 ? store_show(self->ctl, answer, NULL) : result;
     return result == 0 && self->is_incomplete ? CTL_FAILED : result;
+}
+
+static int take(struct taking *self)
+{
+    LOCAL_MESSAGE(Railgun__ClusterOk, keyed);
+    int result = find_former(self, &keyed);
+    /* A cluster that has the owner's mark would begin to upload when its wait ends, even during the
+     * comparison or after a refusal. So then the fence comes first. */
+    bool waits = self->is_last_owner && !self->uploads;
+    if (result == 0 && !waits) {
+        result = take_newer(self, keyed->store->restored, false);
+    }
+    if (result != 0) {
+        return result;
+    }
+    result = fence(self);
+    result = result == 0 ? take_newer(self, keyed->store->restored, true) : result;
+    return result == 0 ? finish(self) : result;
 }
 
 static int store_take_over(struct ctl *ctl)

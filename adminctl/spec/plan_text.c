@@ -11,7 +11,7 @@
 /* Paths between spaces. */
 static const char left_out[] = " replicas restoring restored_end epochs_above frozen copy_of "
                                "mirror copied push.maker push.maker_created_us push.secret "
-                               "push.old_secret push.headers awaits ";
+                               "push.old_secret push.headers awaits moved_to ";
 
 struct unit {
     uint64_t size;

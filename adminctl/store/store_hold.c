@@ -9,26 +9,6 @@
 #include "adminctl/base/request.h"
 #include "adminctl/store/saved_catalog.h"
 
-int store_hold_begin(struct ctl *ctl)
-{
-    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__HOLD)};
-    struct uuid own;
-    struct uuid owner = {{0}};
-    int result = lost_own_cluster(ctl, &own);
-    result = result == 0 ? lost_owner(ctl, &owner) : result;
-    if (result != 0 || uuid_equal(&own, &owner)) {
-        return result;
-    }
-    result = ASK(ctl, &request, "put the cluster on hold", NULL);
-    if (result == 0) {
-        ctl_note(
-            "the cluster is on hold until `adminctl store take-over --yes`: nothing expires, no "
-            "timer fires, and the restored users cannot log in. To end the hold in a drill: "
-            "adminctl cluster resume");
-    }
-    return result;
-}
-
 /* Below level 7, a restore has no hold, and RESUME would end any hold. */
 static int ask_level(struct ctl *ctl, bool *ret_has_causes)
 {
@@ -39,16 +19,38 @@ static int ask_level(struct ctl *ctl, bool *ret_has_causes)
     return result;
 }
 
-int store_hold_replace(struct ctl *ctl)
+static int begin(struct ctl *ctl, const char *note)
 {
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__HOLD)};
     bool has_causes = false;
     int result = ask_level(ctl, &has_causes);
-    result = has_causes ? ASK(ctl, &request, "put the cluster on hold", NULL) : result;
-    if (result == 0 && has_causes) {
-        ctl_note("the cluster is on hold until this command has succeeded");
+    if (!has_causes) {
+        return result;
+    }
+    result = ASK(ctl, &request, "put the cluster on hold", NULL);
+    if (result == 0) {
+        ctl_note("the cluster is on hold until %s", note);
     }
     return result;
+}
+
+int store_hold_begin(struct ctl *ctl)
+{
+    struct uuid own;
+    struct uuid owner = {{0}};
+    int result = lost_own_cluster(ctl, &own);
+    result = result == 0 ? lost_owner(ctl, &owner) : result;
+    if (result != 0 || uuid_equal(&own, &owner)) {
+        return result;
+    }
+    return begin(ctl, "`adminctl store take-over --yes`: nothing expires, no timer fires, and the "
+                      "restored users cannot log in. To end the hold in a drill: adminctl cluster "
+                      "resume");
+}
+
+int store_hold_replace(struct ctl *ctl)
+{
+    return begin(ctl, "this command has succeeded");
 }
 
 int store_hold_end(struct ctl *ctl)

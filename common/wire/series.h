@@ -16,7 +16,7 @@
 enum series_question {
     /* All but SERIES_LIST answer with the state before the question. `keep_from` is where the
      * stream's file of this series ends, or SERIES_NO_FILE; 0: not known. `needs` has the ends of
-     * its targets from which on moves can be repeated. */
+     * its targets from which on moves can be repeated, and `series_us` the series' beginning. */
     SERIES_STATE = 1,
     /* While moves from before the series are on their way, these answer with `round`. */
     SERIES_JOIN,

@@ -272,13 +272,9 @@ static bool read_answer_visible(struct reader *reader)
  * answered: the object store has to send them first, or none of them is wanted. */
 static bool read_answer(struct reader *reader)
 {
-    struct keep *keep = reader->stream->removal.keep;
-    if (!reader->is_for_copy || keep == NULL || keep->kept.total == 0) {
-        return read_answer_visible(reader);
-    }
-    keep->is_shown = true;
+    keep_show(reader->stream, reader->is_for_copy);
     bool has_answered = read_answer_visible(reader);
-    keep->is_shown = false;
+    keep_show(reader->stream, false);
     return has_answered;
 }
 

@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/ranges.h"
+#include "common/wire/copier_id.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -376,19 +377,23 @@ static int mark_add(struct outbox *self, struct span item)
 /* The one that has advanced last goes last. */
 static void copier_set(struct outbox *self, const struct copier_view *copier)
 {
-    bool lacks_room = self->copier_count == OUTBOX_COPIERS_MAX && copier->end != 0 &&
-                      outbox_find_copier(self, copier->id) == NULL;
-    unsigned kept = 0;
-    if (self->copiers == NULL) {
-        self->copiers = MEM_NEW_ARRAY(OUTBOX_COPIERS_MAX, struct outbox_copier);
+    unsigned others = 0; /* of the same user */
+    for (unsigned i = 0; i < self->copier_count; i++) {
+        uint64_t id = self->copiers[i].id;
+        others += id != copier->id && copier_ids_have_same_user(id, copier->id);
     }
-    for (unsigned i = lacks_room; i < self->copier_count; i++) {
-        if (self->copiers[i].id != copier->id) {
+    bool lacks_room = others >= OUTBOX_COPIERS_MAX && copier->end != 0;
+    unsigned kept = 0;
+    for (unsigned i = 0; i < self->copier_count; i++) {
+        if (lacks_room && copier_ids_have_same_user(self->copiers[i].id, copier->id)) {
+            lacks_room = false;
+        } else if (self->copiers[i].id != copier->id) {
             self->copiers[kept++] = self->copiers[i];
         }
     }
     if (copier->end != 0) {
-        self->copiers[kept++] = (struct outbox_copier){copier->id, copier->end};
+        self->copiers = mem_resize(self->copiers, kept + 1, sizeof(*self->copiers));
+        self->copiers[kept++] = (struct outbox_copier){.id = copier->id, .end = copier->end};
     }
     self->copier_count = kept;
 }

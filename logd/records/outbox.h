@@ -72,13 +72,15 @@ struct outbox_target {
 };
 
 struct outbox_copier {
-    uint64_t id;
+    uint64_t id; /* see common/wire/copier_id.h */
     uint64_t end;
+    uint64_t behind_ms; /* only for the leader: since then, it stands still below a kept record */
 };
 
 enum {
-    OUTBOX_FED_MAX = 256,   /* `fed` takes no more streams */
-    OUTBOX_COPIERS_MAX = 4, /* another one replaces the one that has advanced least lately */
+    OUTBOX_FED_MAX = 256, /* `fed` takes no more streams */
+    OUTBOX_COPIERS_MAX =
+        4, /* for each user. A further copier replaces that user's least recent one */
     OUTBOX_KEPT_BYTES_MAX = 16 << 20, /* newer runs replace the oldest */
 };
 
@@ -91,7 +93,7 @@ struct outbox {
     uint64_t dropped;     /* records whose targets were removed */
     /* By log group: the offset after the newest output or dead letter there. NULL: none. */
     struct ranges *fed;
-    struct outbox_copier *copiers; /* room for OUTBOX_COPIERS_MAX; NULL: there has been none */
+    struct outbox_copier *copiers; /* the one that has advanced last comes last */
     unsigned copier_count;
 };
 

@@ -52,14 +52,18 @@ static void note_moved(struct stream *stream, uint64_t first, uint64_t last)
 /* A new leader does not know which messages the leader before it has moved. */
 static void begin(struct stream *stream)
 {
-    const struct outbox *outbox = &stream->outbox;
+    struct outbox *outbox = &stream->outbox;
     if (stream->keep_has_begun || !stream_is_open(stream)) {
         return;
     }
     stream->keep_has_begun = true;
-    if (outbox_find_copier(outbox, SERIES_JOIN) != NULL) {
+    for (unsigned i = 0; i < outbox->copier_count; i++) {
+        outbox->copiers[i].behind_ms = 0;
+    }
+    const struct outbox_copier *series = outbox_find_copier(outbox, SERIES_JOIN);
+    if (series != NULL) {
         keep_of(stream)->series =
-            (struct keep_series){now_of(stream) + SERIES_MS, .fed = ranges_new()};
+            (struct keep_series){now_of(stream) + SERIES_MS, series->end, .fed = ranges_new()};
     }
     bool has_moved = outbox->fed != NULL || span_is(stream_name(stream), AMQP_RELAY_STREAM);
     if (!list_is_empty(&outbox->targets) || (outbox->copier_count != 0 && has_moved)) {
@@ -152,6 +156,13 @@ uint64_t keep_from_trim(struct stream *stream, uint64_t last)
     return run.first - 1;
 }
 
+void keep_show(struct stream *stream, bool shows)
+{
+    if (stream->removal.keep != NULL) {
+        stream->removal.keep->is_shown = shows && stream->removal.keep->kept.total != 0;
+    }
+}
+
 /* --- releasing --- */
 
 /* A quota may also count the disk space of kept records. */
@@ -184,13 +195,11 @@ static void forget_still_copiers(struct stream *stream)
 {
     struct keep *self = keep_of(stream);
     for (unsigned i = 0; i < stream->outbox.copier_count; i++) {
-        struct outbox_copier copier = stream->outbox.copiers[i];
+        struct outbox_copier *copier = &stream->outbox.copiers[i];
         struct range run;
-        bool is_behind = copier.id == self->copiers[i].id && copier.end == self->copiers[i].end &&
-                         offset_set_find_from(&self->kept, copier.end, &run);
-        self->copiers[i] = copier;
-        if (lasts_ms(stream, &self->behind_ms[i], is_behind) >= COPIER_PATIENCE_MS) {
-            log_copier(stream, copier.id, 0);
+        bool is_behind = offset_set_find_from(&self->kept, copier->end, &run);
+        if (lasts_ms(stream, &copier->behind_ms, is_behind) >= COPIER_PATIENCE_MS) {
+            log_copier(stream, copier->id, 0);
         }
     }
 }
@@ -310,10 +319,10 @@ bool keep_join_series(struct stream *stream, enum series_question question, uint
     if (self->until_ms == 0 || question == SERIES_JOIN_ANEW ||
         (question == SERIES_JOIN_WITH_FILE && has_file)) {
         series_release(self);
-        *self = (struct keep_series){now_of(stream) + SERIES_MS, index, SERIES_NO_FILE,
-                                     .inputs = ranges_new()};
+        *self = (struct keep_series){now_of(stream) + SERIES_MS, logd_now(stream->logd).real_us,
+                                     index, SERIES_NO_FILE, .inputs = ranges_new()};
         if (is_logged && may_log_copier(stream)) {
-            log_copier(stream, SERIES_JOIN, SERIES_QUESTION);
+            log_copier(stream, SERIES_JOIN, self->began_us); /* it is above any offset */
         }
         logd_mark_dirty(stream->logd, stream);
     }

@@ -26,6 +26,7 @@ struct stream;
 /* Zeroed: there is none. */
 struct keep_series {
     uint64_t until_ms;
+    uint64_t began_us;       /* by the wall clock */
     uint64_t index;          /* later entries have only moves of the series */
     uint64_t file_end;       /* as `keep_from` in common/wire/series.h */
     struct offset_set moved; /* the part of keep.moved that files need */
@@ -38,15 +39,13 @@ struct keep {
     struct offset_set kept;  /* hidden, and not due yet */
     struct buf marks;        /* an EntryAcks with those that are not proposed yet */
     struct keep_series series;
-    bool is_shown; /* a copier is reading: kept records do not count as hidden */
+    bool is_shown; /* for a copier or a removal: kept records do not count as hidden */
     uint64_t look_at_ms;
     uint64_t needed_from; /* for the store, at the last look */
     /* Since when; 0: not now. */
-    uint64_t full_ms;                       /* the disk is full, and records are kept */
-    uint64_t stuck_ms;                      /* the same, and needed_from stands still */
-    uint64_t ending_ms;                     /* the queue waits for its deletion */
-    uint64_t behind_ms[OUTBOX_COPIERS_MAX]; /* that copier stands still below a kept record */
-    struct outbox_copier copiers[OUTBOX_COPIERS_MAX]; /* as they were at the last look */
+    uint64_t full_ms;   /* the disk is full, and records are kept */
+    uint64_t stuck_ms;  /* the same, and needed_from stands still */
+    uint64_t ending_ms; /* the queue waits for its deletion */
 };
 
 /* The stream's state, which is created if there is none yet. Most streams never need it. */
@@ -72,6 +71,8 @@ void keep_sort(struct stream *stream, uint64_t first, uint64_t last, struct offs
 uint64_t keep_from_trim(struct stream *stream, uint64_t last);
 /* Call it in the leader's turn. Adds to `due` what need not be kept any longer. */
 void keep_turn(struct stream *stream, struct offset_set *due);
+/* While they are shown, reads and searches also find the kept records. */
+void keep_show(struct stream *stream, bool shows);
 /* The queue has ended. Must its deletion wait, because the store may lack its dead letters? */
 bool keep_delays_end(struct stream *stream);
 

@@ -15,6 +15,7 @@
 #include "common/chunk/stream_head.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "common/wire/tier.view.h"
@@ -54,9 +55,15 @@ static void answer(struct raftd *self, uint64_t ticket, bool with_key)
     if (object_store_has_old_keys(store)) {
         claim_old_keys_for(raftd_claim(self), &nodes);
     }
-    object_store_describe(store, with_key, buf_text(&nodes),
-                          store_copy_lag_ms(claim_copy(raftd_claim(self))),
-                          store_copy_checked_ms(claim_copy(raftd_claim(self))), &meta);
+    const struct store_copy *copy = claim_copy(raftd_claim(self));
+    Railgun__StoreInfo info = {MESSAGE(store_info)};
+    if (object_store_has_key(store)) {
+        info = (Railgun__StoreInfo){MESSAGE(store_info), .old_keys_for = borrowed(buf_text(&nodes)),
+                                    UNLESS_0(copy_lag_ms, store_copy_lag_ms(copy)),
+                                    WITH(copy_checked_ms, store_copy_checked_ms(copy)),
+                                    UNLESS_0(is_ahead, claim_is_behind(raftd_claim(self)))};
+    }
+    object_store_describe(store, with_key, info, &meta);
     if (!raftd_leads(self)) {
         pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);
     }

@@ -14,8 +14,8 @@ static const uint64_t ROLE = SPEC_BIT(SPEC_STREAM_COPY_OF) | SPEC_BIT(SPEC_STREA
 static const uint64_t FORK =
     SPEC_BIT(SPEC_STREAM_EPOCHS_ABOVE) | SPEC_BIT(SPEC_STREAM_RESTORED_END);
 /* What each site decides for itself. */
-static const uint64_t LOCAL =
-    SPEC_BIT(SPEC_STREAM_REPLICAS) | SPEC_BIT(SPEC_STREAM_RESTORING) | SPEC_BIT(SPEC_STREAM_AWAITS);
+static const uint64_t LOCAL = SPEC_BIT(SPEC_STREAM_REPLICAS) | SPEC_BIT(SPEC_STREAM_RESTORING) |
+                              SPEC_BIT(SPEC_STREAM_AWAITS) | SPEC_BIT(SPEC_STREAM_MOVED_TO);
 
 static uint64_t of_stream(const struct spec *self, unsigned field)
 {

@@ -16,10 +16,14 @@
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
 #include "raftd/store/copy.h"
+#include "raftd/store/owner_count.h"
 
 static const char OTHER[] =
     "another cluster uses it, or a copy of this one: nothing is stored or deleted there. If only "
     "this cluster shall use it: `adminctl store take-over --yes`";
+static const char IS_AHEAD[] = "it is newer than the disks, which are an old copy: nothing is "
+                               "stored or deleted there. To take "
+                               "its newer records and use it: `adminctl store take-over --yes`";
 static const char HALF_TAKEN[] =
     "its take-over is not complete: nothing is stored or deleted there until `adminctl store "
     "take-over --yes` has succeeded";
@@ -56,6 +60,7 @@ struct claim {
     struct wheel_timer timer;
     uint64_t look_ms;
     struct ownership ownership;
+    struct owner_count *count;
     bool has_verdict;  /* since the start, it was known whose store it is, or an operator said so */
     bool is_warned;    /* the daemon's status says why nothing is stored */
     bool is_busy;      /* tierd has not answered yet */
@@ -99,10 +104,12 @@ static void allow(struct claim *self)
 {
     /* When the operator has ended a hold, no second one may follow it. */
     self->has_verdict |= catalog_is_on_hold(raftd_catalog(self->raftd));
+    self->ownership.adopts_count |= is_on_hold(self) || catch_up_is_due(self->catch_up);
     const char *why = !object_store_is_set(self->store)          ? ""
                       : is_on_hold(self)                         ? ON_HOLD
                       : object_store_doubts_key(self->store)     ? WRONG_KEY
                       : catch_up_is_due(self->catch_up)          ? catch_up_problem(self->catch_up)
+                      : self->ownership.is_behind                ? IS_AHEAD
                       : self->ownership.state == OWNER_OTHER     ? OTHER
                       : object_store_is_being_taken(self->store) ? HALF_TAKEN
                       : self->misses >= MISSES_MAX               ? ELSEWHERE
@@ -181,6 +188,7 @@ static void act(struct claim *self, enum ownership_step step)
     }
     if (step != OWNER_AGAIN) {
         struct ownership_marks marks = marks_of(self);
+        owner_count_raise(self->count, self->asked_ms);
         (void) ownership_next(&self->ownership, &marks, entropy_u64());
     }
     tell_others(self);
@@ -232,7 +240,7 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
     hold_if_displaced(self, found);
     if (is_confirmed) {
         self->until_ms = self->asked_ms + OWNER_TERM * self->look_ms;
-        store_copy_look(self->copy, self->asked_ms);
+        store_copy_look(self->copy, owner_count_covers_ms(self->count));
     }
     if (self->ownership.has_seen && self->ownership.looks != 0 &&
         self->ownership.looks < OWNER_LOOKS) {
@@ -259,6 +267,7 @@ static void look(struct claim *self)
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct claim *self = ud;
+    owner_count_save(self->count, NULL);
     claim_look(self);
     loop_timer_start(self->loop, timer, self->look_ms);
 }
@@ -340,23 +349,28 @@ static void look_too(struct claim *self)
     }
 }
 
-static void follow(struct claim *self, struct span message)
+static void follow(struct claim *self, struct bus_link *link, struct span message)
 {
     char text[OWNER_TEXT];
-    if (raftd_leads(self->raftd) ||
-        str_copy(text, sizeof(text), store_owner_view(message).text) != 0) {
+    struct store_owner_view told = store_owner_view(message);
+    if (told.count != 0) {
+        owner_count_hear(self->count, bus_link_node(link), told.count);
+        return;
+    }
+    if (raftd_leads(self->raftd) || str_copy(text, sizeof(text), told.text) != 0) {
         return;
     }
     self->ownership.state = OWNER_UNKNOWN;
     self->ownership.takes = false;
     self->ownership.has_seen = false;
     self->ownership.changes = 0;
+    self->ownership.is_behind = false;
     store_copy_forget(self->copy);
     ownership_follow(&self->ownership, text);
-    self->told_ms =
-        store_owner_view(message).may_change
-            ? loop_now_ms(self->loop) + OWNER_TERM * ownership_interval_ms(&self->ownership, text)
-            : 0;
+    owner_count_save(self->count, link);
+    self->told_ms = told.may_change ? loop_now_ms(self->loop) +
+                                          OWNER_TERM * ownership_interval_ms(&self->ownership, text)
+                                    : 0;
     self->has_verdict = true; /* the leader has decided */
     if (self->told_ms != 0) {
         look_too(self);
@@ -369,6 +383,9 @@ static void follow(struct claim *self, struct span message)
 void claim_on_up(struct claim *self, struct bus_link *link)
 {
     object_store_on_up(self->store, link);
+    if (link_is_other_raftd(link)) { /* it may have been down for long, and become the leader now */
+        owner_count_save(self->count, link);
+    }
     if (bus_link_node(link) != 0 && raftd_leads(self->raftd) &&
         self->ownership.written[0] != '\0') {
         tell_others(self); /* a node that has just started need not wait for the next look */
@@ -378,7 +395,7 @@ void claim_on_up(struct claim *self, struct bus_link *link)
 void claim_on_event(struct claim *self, struct bus_link *link, const struct bus_message *message)
 {
     if (message->type == RAILGUN__BUS_TYPE__BUS_TIER_OWNER && bus_link_node(link) != 0) {
-        follow(self, message->meta);
+        follow(self, link, message->meta);
         return;
     }
     bool doubted_key = object_store_doubts_key(self->store);
@@ -412,6 +429,11 @@ struct store_copy *claim_copy(const struct claim *self)
 struct catch_up *claim_catch_up(const struct claim *self)
 {
     return self->catch_up;
+}
+
+bool claim_is_behind(const struct claim *self)
+{
+    return self->ownership.is_behind;
 }
 
 bool claim_has_problem(const struct claim *self)
@@ -481,6 +503,7 @@ int claim_open(struct owner *owner, struct raftd *raftd, struct daemon_context *
     self->ownership.usual_ms = conf->store_look_ms;
     self->data_dir = mem_strdup(data_dir);
     resume_wait(self);
+    self->count = owner_count_new(owner, raftd, self->loop, data_dir, &self->ownership);
     object_store_set_max_lag(store, conf->store_max_lag_ms);
     owner_timer(owner, &self->timer, on_timer, self);
     loop_timer_start(self->loop, &self->timer, look_ms);

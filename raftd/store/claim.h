@@ -37,6 +37,8 @@ void claim_look(struct claim *self);
 /* Append the nodes that still need the older master keys, for people: "node 2, node 3". */
 void claim_old_keys_for(const struct claim *self, struct buf *out);
 
+/* Are the disks an old copy of the cluster that has written the store last? */
+bool claim_is_behind(const struct claim *self);
 /* Does the status of raftd say that the store must not be changed? */
 bool claim_has_problem(const struct claim *self);
 

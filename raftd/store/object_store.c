@@ -617,10 +617,9 @@ const Railgun__StoreAddress *object_store_address(const struct object_store *sel
     return self->settings != NULL ? self->settings->store : NULL;
 }
 
-void object_store_describe(const struct object_store *self, bool with_key, const char *old_keys_for,
-                           uint64_t copy_lag_ms, uint64_t copy_checked_ms, struct buf *out)
+void object_store_describe(const struct object_store *self, bool with_key, Railgun__StoreInfo info,
+                           struct buf *out)
 {
-    Railgun__StoreInfo info = RAILGUN__STORE_INFO__INIT;
     if (object_store_is_set(self)) {
         bool is_known = self->is_known && find_tierd(self) != NULL;
         const char *why = self->problem[0] != '\0' ? self->problem : self->owner_problem;
@@ -644,12 +643,7 @@ void object_store_describe(const struct object_store *self, bool with_key, const
         info.key_made_us = self->settings->key_made_us;
         info.has_old_keys = 1;
         info.old_keys = (uint32_t) (self->settings->old_keys.len / MASTER_KEY_BYTES);
-        info.old_keys_for = borrowed(old_keys_for);
         info.restored = self->settings->restored;
-        info.has_copy_lag_ms = copy_lag_ms != 0;
-        info.copy_lag_ms = copy_lag_ms;
-        info.has_copy_checked_ms = true;
-        info.copy_checked_ms = copy_checked_ms;
         info.has_taking_from = self->settings->has_taking_from;
         info.taking_from = self->settings->taking_from;
         info.has_master_key = with_key;

@@ -57,9 +57,9 @@ bool object_store_is_being_taken(const struct object_store *self);
 void object_store_allow(struct object_store *self, bool may_change, bool waits,
                         const char *problem);
 
-/* Append ClusterOk.store. `old_keys_for`: which nodes need the older master keys. */
-void object_store_describe(const struct object_store *self, bool with_key, const char *old_keys_for,
-                           uint64_t copy_lag_ms, uint64_t copy_checked_ms, struct buf *out);
+/* Append ClusterOk.store: `info`, completed with the settings and the state of the store. */
+void object_store_describe(const struct object_store *self, bool with_key, Railgun__StoreInfo info,
+                           struct buf *out);
 
 /* Test a store: this one, or the one in use if `address` is empty. `done` is called as by
  * bus_request. Returns ERR_CLOSED if no tierd runs on this node. */

@@ -3,7 +3,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 
 enum {
@@ -11,6 +13,7 @@ enum {
     INTERVAL_MS_MAX = 60000,
     MARK_DIGITS = 16,
     DAMAGED_BYTES_MAX = 4,
+    COUNTED_BITS = 36, /* of the number after a count: the text must fit in OWNER_TEXT */
 };
 
 static void put_mark(const struct ownership_marks *marks, uint64_t mark, char ret_text[OWNER_TEXT])
@@ -57,6 +60,25 @@ uint64_t ownership_interval_ms(const struct ownership *self, const char *text)
     return says ? ms : self->usual_ms;
 }
 
+/* Returns 0 if the text has no count. */
+static uint64_t count_of(const char *text)
+{
+    const char *number = strrchr(text, ' ');
+    char *end = NULL;
+    uint64_t count = number != NULL ? strtoull(number, &end, 16) : 0;
+    return end != NULL && *end == '.' ? count : 0;
+}
+
+/* The text has this cluster's mark. Was it written after the disks were copied? A node that has
+ * written or followed since its start is no copy. */
+static bool is_ahead_of_disks(struct ownership *self, const char *found)
+{
+    if (self->written[0] != '\0' || self->adopts_count) {
+        self->count = max_u64(self->count, count_of(found));
+    }
+    return count_of(found) >= self->count + OWNER_COUNTS_AHEAD;
+}
+
 /* Has the writer, if it runs, had time for enough new numbers? It may be slower than this node. */
 static bool has_waited(const struct ownership *self)
 {
@@ -98,6 +120,7 @@ enum ownership_step ownership_look(struct ownership *self, const struct ownershi
     if (ownership_is_confirmed(self, found)) {
         self->state = OWNER_THIS;
         self->takes = false;
+        self->is_behind = false;
         self->has_seen = false;
         self->changes = 0;
         return OWNER_WRITE;
@@ -112,7 +135,9 @@ enum ownership_step ownership_look(struct ownership *self, const struct ownershi
     if (self->written[0] != '\0' && strcmp(found, self->before) == 0) {
         return OWNER_AGAIN;
     }
-    if (found[0] != '\0' && !ownership_has_mark(marks, found)) {
+    bool has_mark = ownership_has_mark(marks, found);
+    self->is_behind = has_mark && is_ahead_of_disks(self, found);
+    if (self->is_behind || (found[0] != '\0' && !has_mark)) {
         self->state = OWNER_OTHER;
         return OWNER_WAIT;
     }
@@ -126,6 +151,7 @@ void ownership_follow(struct ownership *self, const char *text)
     }
     memcpy(self->before, self->written, sizeof(self->before));
     (void) snprintf(self->written, sizeof(self->written), "%s", text);
+    self->count = max_u64(self->count, count_of(text));
 }
 
 bool ownership_is_followed(const struct ownership *self, const char *found)
@@ -139,7 +165,12 @@ const char *ownership_next(struct ownership *self, const struct ownership_marks 
     char text[OWNER_TEXT];
     put_mark(marks, marks->mark, text);
     size_t size = strlen(text);
-    (void) snprintf(text + size, sizeof(text) - size, "%016" PRIx64, number);
+    if (self->count != 0) {
+        (void) snprintf(text + size, sizeof(text) - size, "%08" PRIx64 ".%09" PRIx64, self->count,
+                        number % (UINT64_C(1) << COUNTED_BITS));
+    } else {
+        (void) snprintf(text + size, sizeof(text) - size, "%016" PRIx64, number);
+    }
     size = strlen(text);
     if (self->look_ms != 0) {
         (void) snprintf(text + size, sizeof(text) - size, "/%" PRIu64, self->look_ms);

@@ -8,7 +8,11 @@
  * A copy of the data directories has the same ID and mark, but does not know the numbers. If they
  * change, the original is running, and the copy gives up its mark for good. If they stay the same
  * for five such intervals, only this cluster is running. Then it writes a new mark, which older
- * copies do not know. */
+ * copies do not know.
+ *
+ * A snapshot of running nodes also has the mark, and its original may be gone. So at level 7 the
+ * number begins with a count, which the nodes save on their disks. After a crash, the store has no
+ * higher count than the disks, except for the last one. If it has, the disks are an old copy. */
 #ifndef RAFTD_STORE_OWNERSHIP_H
 #define RAFTD_STORE_OWNERSHIP_H
 
@@ -21,6 +25,8 @@ enum {
     OWNER_TEXT = 80,
     OWNER_LOOKS = 5, /* so often, an unknown number must be found again */
     OWNER_TERM = 3,  /* after so many intervals without a successful look, nobody may go on */
+    OWNER_COUNTS_AHEAD =
+        2, /* a store that is so many counts ahead of the disks proves an old copy */
 };
 
 /* The marks of this cluster are in its settings, before they are in the store. */
@@ -42,6 +48,10 @@ struct ownership {
     uint64_t usual_ms;        /* the same of a writer that does not say it */
     char resumed[OWNER_TEXT]; /* `seen` and `looks` before the restart */
     unsigned resumed_looks;
+    uint64_t count; /* the highest one that this node knows; 0: none */
+    /* The count proves nothing: it was lost, or the disks are marked and a repair compares them. */
+    bool adopts_count;
+    bool is_behind; /* the disks are an old copy that nobody has marked */
     enum ownership_state state;
     bool takes; /* an operator wants this store, whatever is there */
     /* What was there at the take-over. A late write of that cluster does not undo it. */
@@ -79,7 +89,8 @@ enum ownership_step ownership_look(struct ownership *self, const struct ownershi
 /* Did the last look find what was written last? */
 bool ownership_is_confirmed(const struct ownership *self, const char *found);
 
-/* The text to write now, with a new number. */
+/* The text to write now, with a new number. Raise `count` before, but only if a majority of the
+ * nodes has saved the present one. */
 const char *ownership_next(struct ownership *self, const struct ownership_marks *marks,
                            uint64_t number);
 /* Another node of this cluster, which leads, is about to write this text. */

@@ -14,6 +14,7 @@ from typing import Any
 from amqp_saved import OPTIONS, RELAY, channel_at, send, streams, take
 from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
+from rights_native import Link
 from timers_saved import fire, payloads
 
 PROMPT = {"RAILGUN_RAFTD_STORE_MAX_LAG": "5s"}
@@ -90,7 +91,7 @@ def start_store(site: Site) -> None:
     (site.node.dir / "key").write_text(site.do("store key"))
 
 
-def test_a_restored_lone_node_is_on_hold_until_cluster_resume(_: Node) -> None:
+def test_a_restored_lone_node_is_on_hold_until_its_last_repair(_: Node) -> None:
     def publish() -> None:
         with channel_at(site) as channel:
             send(channel, "shop", "", b"order")
@@ -98,11 +99,13 @@ def test_a_restored_lone_node_is_on_hold_until_cluster_resume(_: Node) -> None:
     with Node(*OPTIONS) as node, ThreadPoolExecutor() as pool:
         site = Site(node, "default")
         prepare(site)
+        site.do("stream ensure last")
         site.do("down")
         site.do(f"node restored {node.dir}")
         node.up()
         assert not logs_in(node, site.secret, port_of(node))
-        site.do("stream repair --all --accept-loss")
+        for name in "jobs", "short", "late", RELAY:
+            site.do(f"stream repair {name} --accept-loss")
         restart(node)
         assert "adminctl cluster resume" in holds(node)
         assert not logs_in(node, site.secret, port_of(node))
@@ -113,7 +116,7 @@ def test_a_restored_lone_node_is_on_hold_until_cluster_resume(_: Node) -> None:
                 channel.queue_declare("orders", durable=True)
                 channel.queue_bind("orders", "shop")
             assert not published.done()
-            site.do("cluster resume")
+            site.do("stream repair --all --accept-loss")
         published.result(PATIENCE)
         with channel_at(site) as channel:
             assert take(channel, "orders")[0] == b"order"
@@ -261,6 +264,25 @@ def test_a_lost_site_that_returns_fires_no_timer_of_a_promoted_stream(node: Node
         east.do("stream delete jobs --yes jobs")
         assert not holds(lost)
         west.do("mirror delete m --yes m")
+
+
+def test_a_reader_that_was_no_mirror_before_the_start_cannot_hold_timers(_: Node) -> None:
+    def claim(user: str, **fields: object) -> bool:
+        """Is the list answered? It is refused while timers go on hold."""
+        link = Link(node, tokens[user].removeprefix("railgun://").partition("@")[0])
+        return "list_ok" in link.ask("list", {"kind": "STREAM", "known": 0, **fields})
+
+    with Node() as node:
+        tokens = {name: node.adminctl("user", "add", name, "--role", "read") for name in "ab"}
+        node.adminctl("stream", "ensure", "jobs", "--timers")
+        info = json.loads(node.adminctl("stream", "info", "jobs._timers", "-o", "json"))
+        assert claim("a", copies_timers=1, promoted=info["id"])
+        node.adminctl("stream", "ensure", "later")  # so the catalogue has noted that mirror
+        assert claim("a", promoted=info["id"])
+        restart(node)
+        assert claim("b", copies_timers=1, promoted=info["id"]) and not holds(node)
+        assert not claim("a", promoted=info["id"])
+        wait_for(lambda: "jobs._timers" in holds(node))
 
 
 def test_a_lost_site_that_returns_does_not_hold_the_timers_of_the_live_one(_: Node) -> None:

@@ -52,5 +52,37 @@ def test_messages_that_are_kept_for_a_mirror_give_way_at_a_quota(_: Node) -> Non
         assert node.metric("kept_messages") == 0
 
 
+def test_a_reader_ends_no_keeping_for_another_user_but_a_removal_does(_: Node) -> None:
+    def reader(name: str) -> Link:
+        secret = node.adminctl("user", "add", name, "--role", "read")
+        return Link(node, secret.removeprefix("railgun://").partition("@")[0])
+
+    def say_end(link: Link, copier: int, end: int) -> None:
+        fields = {"stream": "jobs", "copier": {"id": copier, "end": end}}
+        assert "read_state_ok" in link.ask("read_state", fields)
+
+    def copied() -> bytes:
+        fields = {"stream": "jobs", "start": {"at": "AT_FIRST"}, "for_copy": 1}
+        return bytes(mirror.ask("read", fields)["read_ok"])
+
+    with Node() as node:
+        site = Site(node, "default")
+        site.do("stream ensure jobs --retention acked")
+        site.do("group ensure jobs workers --dlq failed")
+        mirror, other = reader("mirror"), reader("other")
+        for word in "first", "secret", "third":
+            site.do(f"pub jobs {word} --key {word}")
+        say_end(mirror, 7, 1)
+        site.do("consume jobs -g workers -n 3 --reject")
+        wait_for(lambda: node.metric("kept_messages") == 3)
+        for copier in range(1, 20):
+            say_end(other, copier, 4)
+        say_end(mirror, 7, 2)
+        wait_for(lambda: node.metric("kept_messages") == 2)
+        assert b"secret" in copied()
+        site.do("stream remove jobs --key secret --yes jobs")
+        assert b"secret" not in copied() and b"third" in copied()
+
+
 if __name__ == "__main__":
     main(globals())

@@ -376,5 +376,47 @@ def test_a_restore_fails_if_the_file_of_a_target_is_too_old(node: Node) -> None:
     assert "moved them to the offsets 2 to 2 of 'results'" in " ".join(said.split()), said
 
 
+def test_a_target_that_is_restored_last_fails_if_its_file_is_too_old(node: Node) -> None:
+    old = Site(node, "last")
+    add_jobs(old, "acked")
+    back_up(old, "results", "jobs")
+    commit(old)
+    back_up(old, "jobs")
+    said = from_files(old, "jobs").error(f"stream restore {node.dir}/last-results.tar")
+    assert "'jobs' has moved them to the offsets 2 to 2 of" in " ".join(said.split()), said
+    back_up(old, "results")
+    newer = Site(node, "last-newer")
+    for name in "jobs", "results":
+        newer.do(f"stream restore {node.dir}/last-{name}.tar")
+    assert newer.do("read results").split() == ["one", "two"]
+
+
+def test_the_repeats_in_the_file_of_a_target_hide_no_missing_move(node: Node) -> None:
+    old = Site(node, "chain")
+    old.do("stream ensure results --retention acked")
+    old.do("stream ensure archive")
+    old.do("group ensure results clerks")
+    add_jobs(old, "acked")
+    back_up(old, "archive")
+    old.do("pipe results -g clerks --to archive --exec cat -n 1")
+    back_up(old, "results", "jobs")
+    commit(old)
+    back_up(old, "jobs")
+    said = from_files(old, "archive", "results").error(f"stream restore {node.dir}/chain-jobs.tar")
+    assert "offsets 2 to 2 of 'results'" in " ".join(said.split()), said
+
+
+def test_a_queue_fails_if_its_file_is_from_an_earlier_series_than_the_relay(node: Node) -> None:
+    old = Site(node, "series")
+    declare(old)
+    back_up(old, "work", RELAY)
+    with channel_at(old) as channel:
+        send(channel, "later", "key", b"due", headers={"x-delay": 1})
+        wait_for(lambda: records(old, "work") == 1 and records(old, RELAY) == 0)
+    back_up(old, RELAY, "wait")
+    said = from_files(old, RELAY, "wait").error(f"stream restore {node.dir}/series-work.tar")
+    assert "'work' is from an earlier series" in " ".join(said.split()), said
+
+
 if __name__ == "__main__":
     main(globals(), *OPTIONS)

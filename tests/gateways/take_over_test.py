@@ -1,6 +1,7 @@
 """`store take-over` hides nothing, and copies keep what protects their records and producers."""
 
 import shutil
+import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -184,13 +185,61 @@ def test_later_bindings_exchanges_and_quotas_are_taken(_: Node) -> None:
             channel.exchange_bind("back", "front", "old")
             channel.queue_bind("jobs", "later", "new")
             channel.connection.close()
-            do(real, "quota set default --streams 77", "store ship", "down")
+            do(real, "quota set default --streams 77", "cluster set leaves=8", "store ship", "down")
             do(drill, "store take-over --yes")
             channel = channel_of(drill)
             for exchange, key in ("back", "old"), ("front", "old"), ("later", "new"):
                 channel.basic_publish(exchange, key, exchange, mandatory=True)
                 assert channel.basic_get("jobs", auto_ack=True)[2] == exchange.encode()
             assert "77" in do(drill, "quota ls")
+            assert "leaves 8" in do(drill, "cluster set")
+
+
+def test_a_snapshot_of_a_running_node_goes_on_hold_but_a_crash_does_not(_: Node) -> None:
+    with with_store() as (node, _store):
+        do(node, "user add gone --role read")
+        fill(node)
+        node.signal_all(signal.SIGKILL)
+        node.up()
+        do(node, "store ship")
+        assert not is_on_hold(node)
+        node.signal_all(signal.SIGSTOP)
+        shutil.copytree(node.dir / "data", node.dir / "old")
+        node.signal_all(signal.SIGCONT)
+        do(node, "user delete gone --yes gone")
+        go_on(node)
+        put_disk_back(node)
+        node.up()
+        wait_for(lambda: is_on_hold(node))
+        assert "an old copy" in attempt(node, "store ship").stderr
+        assert attempt(node, "stream repair --all --accept-loss").returncode == 0
+        assert is_on_hold(node)
+        do(node, "store take-over --yes", "store ship")
+        assert "gone" not in do(node, "user ls").split()
+        check_all_taken(node)
+
+
+def test_a_take_over_takes_what_a_running_owner_uploads_after_the_fence(_: Node) -> None:
+    with with_store() as (real, store):
+        do(real, "stream ensure s", "pub s 1", "store ship")
+        with restored(store) as drill:
+            late = store.with_name("late")
+            real.signal_all(signal.SIGSTOP)
+            shutil.copytree(store, store.with_name("early"))
+            real.signal_all(signal.SIGCONT)
+            do(real, "pub s 2", "store ship", "down")
+            store.rename(late)
+            store.with_name("early").rename(store)
+            (late / "owner").unlink()
+            command = drill.command("store", "take-over", "--yes")
+            with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as running:
+                assert running.stderr and any("last uploads" in line for line in running.stderr)
+                running.send_signal(signal.SIGSTOP)
+                shutil.copytree(late, store, dirs_exist_ok=True)
+                running.send_signal(signal.SIGCONT)
+                said = running.stderr.read()
+            assert running.returncode == 0, said
+            assert do(drill, "read s") == "1 2"
 
 
 def test_an_old_copy_takes_a_single_change_of_its_users(_: Node) -> None:
@@ -215,7 +264,7 @@ def test_a_user_that_is_deleted_after_a_repair_stays_deleted(_: Node) -> None:
         node.up()
         wait_for(lambda: attempt(node, "stream repair s").returncode == 4)
         repaired = attempt(node, "stream repair --all --accept-loss")
-        assert repaired.returncode == 0 and "adminctl cluster resume" in repaired.stderr
+        assert repaired.returncode == 0 and "the hold has ended" in repaired.stderr
         do(node, "user delete ann --yes ann", "cluster resume", "store take-over --yes")
         assert "ann" not in do(node, "user ls").split()
 

@@ -200,10 +200,11 @@ class Recovery:
                     records = world.node.get(f"streams/{name}/records")
                     require(records, f"the record of {name} has expired")
 
-    def repair(self) -> None:
+    def repair(self, is_lone: bool = False) -> None:
         self.on_hold()
         self.operate("stream", "repair", "--all", "--accept-loss")
-        self.on_hold()
+        if not is_lone:  # or the repair has ended the hold
+            self.on_hold()
         self.operate("cluster", "resume")
         if self.world.setup.has_store:
             self.operate("store", "take-over", "--yes")
@@ -286,7 +287,7 @@ def snapshots_return(way: Recovery) -> None:
     start(world.nodes)
     if len(world.nodes) > 1:
         way.operate("cluster", "recover", "--accept-loss")
-    way.repair()
+    way.repair(is_lone=len(world.nodes) == 1)
 
 
 def disks_are_lost(way: Recovery) -> None:
@@ -343,8 +344,13 @@ def drill_becomes_real(way: Recovery) -> None:
     take_over(way, f"dir:{world.store}")
 
 
+def expect_hold(node: Node) -> None:
+    reasons = {each["kind"] for each in node.get("cluster")["health"]["reasons"]}
+    expect("on_hold" in reasons, "the old copy is not on hold")
+
+
 def unmarked_snapshots_return(way: Recovery) -> None:
-    """Nobody runs `node restored`. The take-over comes in the wait before the first uploads."""
+    """Nobody runs `node restored`. The cluster finds out by itself, and spares the store."""
     world = way.world
     way.settle()
     way.ship()
@@ -353,8 +359,11 @@ def unmarked_snapshots_return(way: Recovery) -> None:
     way.lose(world.nodes, way.ship())
     for node, copy in copies.items():
         node.replace_disk(copy, "logd", "raftd")
-        node.env["RAILGUN_RAFTD_STORE_MAX_LAG"] = "60s"  # so the wait lasts 24 s instead of 6
     start(world.nodes)
+    if maybe(world, 0.7):
+        for node in world.nodes:
+            eventually(partial(expect_hold, node))
+        way.on_hold(publishes=False)
     take_over(way)
 
 
@@ -376,7 +385,12 @@ def files_are_restored(way: Recovery) -> None:
     names.sort(key=lambda name: (name != RELAY, not name.startswith("buried") or "first" in name))
     pause = world.dice.choice(names)
     for name in names:
-        world.node.insist("stream", "restore", f"{name}.tar")
+        try:
+            world.node.insist("stream", "restore", f"{name}.tar")
+        except Refused as refusal:  # at a limit, a series gives way, or a backup is repeated
+            if not way.limits or "messages may be lost" not in str(refusal):
+                raise
+            way.ledger.keep_only(dict.fromkeys(promises, set()))
         if name == pause:
             way.ledger.skip(DELAY_S + 60)
             way.settle()

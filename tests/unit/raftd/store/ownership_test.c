@@ -13,6 +13,8 @@ struct site {
     struct ownership owner;
     struct ownership_marks marks;
     unsigned since; /* rounds since its last successful look */
+    bool counts;    /* it is at level 7 */
+    uint64_t saved; /* the count on its disk */
 };
 
 static uint64_t numbers;
@@ -35,6 +37,7 @@ static void look(struct site *site, char object[OWNER_TEXT], bool write_fails)
         return;
     }
     if (step != OWNER_AGAIN) {
+        site->owner.count += site->counts && site->saved == site->owner.count;
         (void) ownership_next(&site->owner, &site->marks, ++numbers);
     }
     if (!write_fails) {
@@ -44,7 +47,7 @@ static void look(struct site *site, char object[OWNER_TEXT], bool write_fails)
 
 static void start(struct site *site)
 {
-    site->owner = (struct ownership){0};
+    site->owner = (struct ownership){.count = site->saved};
     site->since = OWNER_TERM;
 }
 
@@ -113,6 +116,66 @@ TEST(a_copy_gives_up_for_good)
     set(&copy, object); /* an operator wants it */
     run(&site, object, 10);
     ck_assert_int_eq(site.owner.state, OWNER_OTHER);
+}
+
+/* The site looks, saves its count late or not at all, fails to write, and crashes. */
+static void live(struct site *site, char object[OWNER_TEXT], struct prng *prng)
+{
+    for (uint64_t rounds = prng_below(prng, 20); rounds-- > 0;) {
+        look(site, object, prng_below(prng, 5) == 0);
+        site->saved = prng_below(prng, 3) != 0 ? site->owner.count : site->saved;
+        if (prng_below(prng, 8) == 0) {
+            start(site);
+        }
+        ck_assert_int_ne(site->owner.state, OWNER_OTHER);
+    }
+}
+
+TEST(a_crash_goes_on_and_a_snapshot_of_a_running_node_does_not)
+{
+    struct prng prng;
+    prng_init(&prng, 5);
+    for (unsigned life = 0; life < 2000; life++) {
+        char object[OWNER_TEXT] = "";
+        struct site site = new_site(object);
+        site.counts = true;
+        run(&site, object, 1);
+        site.saved = site.owner.count;
+        live(&site, object, &prng);
+        struct site snapshot = site;
+        live(&site, object, &prng);
+        run(&site, object, OWNER_LOOKS + 2);
+        ck_assert(may_change(&site));
+        for (unsigned i = 0; i < OWNER_COUNTS_AHEAD; i++) { /* as `store ship` does */
+            site.saved = site.owner.count;
+            run(&site, object, 1);
+        }
+        bool has_mark = ownership_has_mark(&snapshot.marks, object);
+        start(&snapshot);
+        run(&snapshot, object, 1);
+        ck_assert_int_eq(snapshot.owner.state, OWNER_OTHER);
+        ck_assert(snapshot.owner.is_behind == has_mark);
+        start(&site);
+        run(&site, object, OWNER_LOOKS + 2);
+        ck_assert(may_change(&site));
+    }
+}
+
+TEST(a_marked_snapshot_adopts_the_count_of_the_store)
+{
+    char object[OWNER_TEXT] = "";
+    struct site site = new_site(object);
+    site.owner.look_ms = 60000;
+    site.owner.count = 0xfffffff0;
+    run(&site, object, 1);
+    ck_assert_uint_eq(ownership_interval_ms(&site.owner, object), 60000); /* the text fits */
+    site.saved = 1;
+    start(&site);
+    site.owner.look_ms = 60000;
+    site.owner.adopts_count = true;
+    run(&site, object, OWNER_LOOKS + 2);
+    ck_assert(may_change(&site));
+    ck_assert_uint_eq(site.owner.count, 0xfffffff0);
 }
 
 TEST(a_late_write_of_the_former_owner_does_not_undo_a_take_over)
