@@ -89,9 +89,10 @@ static int declare(struct ctl *ctl, struct folders *self)
         output_text(out, "state", span_of("old copy"));
         output_end(out);
     }
-    ctl_note("start the node. If all nodes were restored, then run: adminctl cluster recover (not "
-             "on a lone node), adminctl stream repair --all, and adminctl cluster resume. Until "
-             "then, the cluster is on hold. Pushes stay paused until adminctl push resume");
+    ctl_note("start the node. If all nodes were restored, then run: adminctl cluster recover, "
+             "adminctl stream repair --all, and adminctl cluster resume; a lone node needs only "
+             "the repair. Until then, the cluster is on hold. Pushes stay paused until adminctl "
+             "push resume");
     return report_end(&out);
 }
 

@@ -11,6 +11,7 @@
 #include "common/gateways/timer_table.h"
 #include "common/wire/mode.h"
 
+#include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
 #include "adminctl/base/partitions.h"
@@ -350,6 +351,19 @@ static int run(struct repairing *self)
                                                               : RAILGUN__REPAIR__STEP__CATCH_UP);
 }
 
+/* An operator may repair, but only root may end a hold. */
+static bool try_resume(struct ctl *ctl)
+{
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__RESUME),
+                                WITH(hold, HOLD_OLD_COPY)};
+    bool was_quiet = ctl->is_quiet;
+    ctl->is_quiet = true;
+    bool has_ended =
+        access_connect_root(ctl, NULL) == 0 && ASK_QUIETLY(ctl, &request, NULL, NULL) == 0;
+    ctl->is_quiet = was_quiet;
+    return has_ended;
+}
+
 /* A lone node's recovery from an old copy of its disks is complete with its last repair. An old copy
  * that needed no repair has only lost its store, and stays on hold until the take-over. */
 static int end_hold(struct repairing *self)
@@ -366,10 +380,7 @@ static int end_hold(struct repairing *self)
     if (result != 0) {
         return result;
     }
-    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__RESUME),
-                                WITH(hold, HOLD_OLD_COPY)};
-    /* An operator may repair, but only root may end a hold. */
-    if (is_due || ASK_QUIETLY(census->ctl, &request, NULL, NULL) != 0) {
+    if (is_due || !try_resume(census->ctl)) {
         ctl_note("the cluster is still on hold. Check users, tokens and fences, and then run: "
                  "adminctl cluster resume");
     } else {

@@ -276,12 +276,12 @@ def test_a_reader_that_was_no_mirror_before_the_start_cannot_hold_timers(_: Node
         tokens = {name: node.adminctl("user", "add", name, "--role", "read") for name in "ab"}
         node.adminctl("stream", "ensure", "jobs", "--timers")
         info = json.loads(node.adminctl("stream", "info", "jobs._timers", "-o", "json"))
-        assert claim("a", copies_timers=1, promoted=info["id"])
+        assert claim("a", copies_timers=1, promoted=info["stream_id"])
         node.adminctl("stream", "ensure", "later")  # so the catalogue has noted that mirror
-        assert claim("a", promoted=info["id"])
+        assert claim("a", promoted=info["stream_id"])
         restart(node)
-        assert claim("b", copies_timers=1, promoted=info["id"]) and not holds(node)
-        assert not claim("a", promoted=info["id"])
+        assert claim("b", copies_timers=1, promoted=info["stream_id"]) and not holds(node)
+        assert not claim("a", promoted=info["stream_id"])
         wait_for(lambda: "jobs._timers" in holds(node))
 
 

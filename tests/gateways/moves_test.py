@@ -18,7 +18,8 @@ TIMERS = f"{RELAY}._timers"
 
 @contextmanager
 def with_store(max_lag: str = "10h") -> Iterator[Site]:
-    with Node(*OPTIONS, env={"RAILGUN_RAFTD_STORE_MAX_LAG": max_lag}) as node:
+    env = {"RAILGUN_RAFTD_STORE_MAX_LAG": max_lag, "RAILGUN_RAFTD_STORE_LOOK_EVERY": "1s"}
+    with Node(*OPTIONS, env=env) as node:
         (node.dir / "store").mkdir()
         node.adminctl("store", "set", f"dir:{node.dir}/store")
         (node.dir / "key").write_text(node.adminctl("store", "key"))

@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from subprocess import PIPE
 from tempfile import TemporaryDirectory
 from typing import Any
 
@@ -232,7 +233,7 @@ def test_a_take_over_takes_what_a_running_owner_uploads_after_the_fence(_: Node)
             store.with_name("early").rename(store)
             (late / "owner").unlink()
             command = drill.command("store", "take-over", "--yes")
-            with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as running:
+            with subprocess.Popen(command, stdout=PIPE, stderr=PIPE, text=True) as running:
                 assert running.stderr and any("last uploads" in line for line in running.stderr)
                 running.send_signal(signal.SIGSTOP)
                 shutil.copytree(late, store, dirs_exist_ok=True)
