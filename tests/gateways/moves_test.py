@@ -379,7 +379,11 @@ def test_a_restore_fails_if_the_file_of_a_target_is_too_old(node: Node) -> None:
 
 def test_a_target_that_is_restored_last_fails_if_its_file_is_too_old(node: Node) -> None:
     old = Site(node, "last")
-    add_jobs(old, "acked")
+    old.do("stream ensure jobs --retention acked")
+    old.do("stream ensure results")
+    old.do("group ensure jobs workers")
+    old.do("pub jobs", "one\ntwo\n")
+    commit(old)
     back_up(old, "results", "jobs")
     commit(old)
     back_up(old, "jobs")
