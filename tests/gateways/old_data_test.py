@@ -1,5 +1,6 @@
 """What the earlier levels have left: a catalogue below level 6, and rules from below level 5."""
 
+import json
 import re
 import subprocess
 import tarfile
@@ -15,8 +16,10 @@ from topic_rights_test import http
 
 
 def level(node: Node) -> int:
-    status = node.adminctl("-o", "json", "cluster", "status")
-    return int(re.findall(r'"level": *(\d)', status)[0])
+    """The exit code does not count: the oldest data has a damaged record on purpose."""
+    command = node.command("-o", "json", "cluster", "status")
+    status = subprocess.run(command, capture_output=True, check=False).stdout
+    return int(json.loads(status)["level"])
 
 
 def test_a_lone_node_raises_itself_to_level_6_and_only_an_upgrade_to_7(_: Node) -> None:
