@@ -89,7 +89,6 @@ void raftd_on_change(void *ud, const struct catalog_change *change)
     if (self->membership != NULL && change->kind == CATALOG_MODE_CHANGED) {
         level_enforce(self->parts.catalog, raftd_bus(self), self->parts.log);
         reaper_look(self->reaper);
-        membership_announce(self->membership); /* it was silent while the level was old */
         claim_look(self->claim);
     }
     if (self->membership != NULL && change->kind == CATALOG_NODES_CHANGED) {

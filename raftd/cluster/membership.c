@@ -14,7 +14,6 @@
 #include "common/wire/machines.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
-#include "raftd/base/level.h"
 #include "raftd/join/enter.h"
 #include "raftd/join/finder.h"
 #include "raftd/join/hosts.h"
@@ -179,9 +178,6 @@ void membership_announce(struct membership *self)
     struct cluster_node *node = &self->identity.self;
     if (quorum_old_copy(raftd_quorum(raftd)) != WITNESS_SOUND) {
         return; /* its incarnation has ended */
-    }
-    if (level_is_old(catalog_of(self)) && !raftd_leads(raftd)) {
-        return; /* older nodes may still apply the log, and would drop some of the fields */
     }
     node->incarnation = raftd_incarnation(raftd);
     /* the configuration allows no longer text */
