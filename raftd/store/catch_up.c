@@ -49,6 +49,7 @@ struct catch_up {
     bool is_reading;
     bool is_forgotten;
     unsigned name;
+    bool has_copy;      /* a copy in an early format may be empty, and has no revision */
     struct buf content; /* the best one so far */
 };
 
@@ -172,12 +173,13 @@ static void on_read(void *ud, enum bus_outcome outcome, const struct bus_message
                           catalog_changes_view(buf_span(&self->content)).revision) {
         buf_set(&self->content, buf_span(&content));
     }
-    if ((error == ERR_TIER_UNAVAILABLE || error == ERR_DENIED) && self->content.size == 0) {
+    self->has_copy |= error == 0;
+    if ((error == ERR_TIER_UNAVAILABLE || error == ERR_DENIED) && !self->has_copy) {
         end_reading(self, error);
     } else if (++self->name < STREAM_HEAD_COPIES) {
         read_name(self);
     } else {
-        end_reading(self, self->content.size != 0 || self->is_trusted ? 0 : ERR_NOT_FOUND);
+        end_reading(self, self->has_copy || self->is_trusted ? 0 : ERR_NOT_FOUND);
     }
 }
 
@@ -294,6 +296,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         self->is_reading = true;
         self->is_forgotten = false;
         self->name = 0;
+        self->has_copy = false;
         read_name(self);
     } else if (self->error == 0 && self->compared != catalog_revision(raftd_catalog(self->raftd))) {
         compare(self);
