@@ -122,10 +122,11 @@ struct table {
     size_t count; /* slots with a value */
     size_t used;  /* slots with a value or a tombstone */
     uint64_t seed;
-    uint64_t factor;
-    size_t base;       /* cursors of hash64_resume below it are from tables that are gone */
     struct table *old; /* NULL: none. Its entries are not in `count` */
-    size_t emptied;    /* so many of its first slots have no value */
+    union {
+        size_t base;    /* cursors of hash64_resume below it are from tables that are gone */
+        size_t emptied; /* in an old table: so many of its first slots have no value */
+    };
 };
 
 struct hash {
@@ -149,15 +150,14 @@ static inline bool slot_is_free(const struct slot *slot)
 /* The index at which the search for this code begins. */
 static inline size_t table_home(const struct table *self, enum width width, uint64_t code)
 {
-    return (width == KEYS ? code : hash_fold(code ^ self->seed, self->factor)) & self->mask;
+    uint64_t factor = (self->seed << 32 | self->seed >> 32) | UINT64_C(0x8000000000000001);
+    return (width == KEYS ? code : hash_fold(code ^ self->seed, factor)) & self->mask;
 }
 
 static struct table table_empty(void)
 {
     static struct keyed_slot always_free;
-    return (struct table){.slots = &always_free,
-                          .seed = hash_new_seed(),
-                          .factor = hash_new_seed() | UINT64_C(0x8000000000000001)};
+    return (struct table){.slots = &always_free, .seed = hash_new_seed()};
 }
 
 /* Free the slots, and the old table. */
@@ -216,7 +216,7 @@ static inline struct slot *table_place(struct table *self, enum width width, uin
 static inline void table_move(struct table *self, enum width width, size_t slots)
 {
     for (; self->old != NULL && slots != 0; slots--) {
-        struct slot *slot = slot_at(self->old, width, self->emptied++);
+        struct slot *slot = slot_at(self->old, width, self->old->emptied++);
         if (slot->value != NULL) {
             memcpy(table_place(self, width, slot->code), slot, width);
             *slot = (struct slot){.code = 1};
@@ -239,7 +239,7 @@ static void table_rebuild(struct table *self, enum width width, size_t slots)
     self->slots = width == KEYS ? (void *) MEM_NEW_ARRAY(capacity, struct keyed_slot)
                                 : MEM_NEW_ARRAY(capacity, struct slot);
     self->mask = capacity - 1;
-    self->count = self->used = self->emptied = 0;
+    self->count = self->used = self->old->emptied = 0;
     table_move(self, width, slots);
 }
 
