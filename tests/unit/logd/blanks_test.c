@@ -636,8 +636,10 @@ TEST_WITHIN(a_repair_prefers_uploaded_records_to_uncommitted_ones_despite_a_remo
     trio_kill(&trio, (leader + 1) % TRIO, 0);
     trio_kill(&trio, (leader + 2) % TRIO, 0);
     trio_run_until(&trio, has_own_records, stream);
-    struct stored_piece piece = {
-        .saved = {.object = {.first = 1, .last = 5, .last_ts_us = ts_us}, .from = 1, .end = 6}};
+    struct stored_piece piece = {.saved = {.object = {.first = 1, .last = 5, .last_ts_us = ts_us},
+                                           .from = 1,
+                                           .end = 6,
+                                           .state = SAVED_OPEN}};
     struct stored_stream stored = {.next_offset = 6, .pieces = &piece, .count = 1};
     VIEW_WRITE(&stored.state, state_content, .log_group = TRIO_STREAM);
     offset_set_add(&stored.removed.newest, 5, 5);
@@ -658,7 +660,8 @@ TEST_WITHIN(a_repair_compares_removed_records_that_are_still_stored, 60)
     struct stored_piece piece = {
         .saved = {.object = {.first = 1, .last = 5, .last_ts_us = stream->last_ts_us},
                   .from = 1,
-                  .end = 6}};
+                  .end = 6,
+                  .state = SAVED_OPEN}};
     struct stored_stream stored = {.next_offset = 6, .pieces = &piece, .count = 1};
     VIEW_WRITE(&stored.state, state_content, .log_group = TRIO_STREAM);
     (void) node_remove(&trio.nodes[leader].node, TRIO_STREAM, 1, 9);

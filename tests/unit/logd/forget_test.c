@@ -143,14 +143,12 @@ TEST_WITHIN(deleted_streams_share_lines_but_never_with_one_that_may_live, 60)
     struct node node CLOSED_BY(node_end);
     prepare(&node, "x.xx.x.x");
     start(&node);
-    tell_catalog(&node, "");
-    RUN_UNTIL(&node, has_nothing(&node));
-    ck_assert(list_is(&node, "1024 4294967295 0\n1026-1027 4294967295 0\n"));
     set_catalog(&node, node.revision + 1, "");
     append_elsewhere(&node.changes, FIRST + 6);
     node_send_changes(&node, &node.changes);
     RUN_UNTIL(&node, node.logd->catalog_progress.revision == node.revision);
     node.logd->catalog_progress.lost_log_group = FIRST + 1;
+    RUN_UNTIL(&node, has_nothing(&node));
     removed_join(node.logd);
     ck_assert_int_eq(removed_save(node.logd), 0);
     ck_assert(list_is(&node, "1024 4294967295 0\n1026-1029 4294967295 0\n1031 4294967295 0\ncrc"));
