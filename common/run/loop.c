@@ -23,13 +23,15 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/run/loop_chores.h"
+#include "common/run/stint.h"
 #include "common/run/turns.h"
 #include "common/run/vigil.h"
 #include "common/store/fs.h"
 
 enum { LOOP_EVENTS_MAX = 256, LOOP_WAIT_MS_MAX = 3600 * 1000 };
-enum { LOOP_SLICE_US_MIN = 1000, LOOP_SLICE_US_MAX = 5000 };
+enum { CHORES_US_MIN = 1000, CHORES_US_MAX = 5000 };
 
 enum loop_kind { LOOP_KIND_SIGNAL, LOOP_KIND_WAKE, LOOP_KIND_FD, LOOP_KIND_SOCKET };
 
@@ -399,19 +401,18 @@ struct chores *loop_chores(struct loop *self)
     return &self->chores;
 }
 
-/* Returns true if there were any. */
+/* Give the chores one stint: a millisecond, or a fifth of a long turn, so that a busy daemon finishes
+ * them too. Returns true if there were chores. */
 static bool loop_run_chores(struct loop *self)
 {
     if (!chores_are_waiting(&self->chores)) {
         return false;
     }
-    uint64_t began_us = timesource_monotonic_us(timesource_system());
-    uint64_t share_us = (began_us - self->now_us) / 4;
-    for (uint64_t spent_us = 0; chores_are_waiting(&self->chores) && spent_us < LOOP_SLICE_US_MAX &&
-                                (spent_us < LOOP_SLICE_US_MIN || spent_us < share_us);) {
+    uint64_t share_us = (clock_now_us() - self->now_us) / 4;
+    struct stint stint = stint_begin_for(min_u64(max_u64(share_us, CHORES_US_MIN), CHORES_US_MAX));
+    do {
         chores_step(&self->chores);
-        spent_us = timesource_monotonic_us(timesource_system()) - began_us;
-    }
+    } while (chores_are_waiting(&self->chores) && !stint_is_over(stint));
     return true;
 }
 

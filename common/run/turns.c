@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/run/stint.h"
 
@@ -25,7 +26,6 @@ static _Thread_local struct meter {
     uint64_t read_at_us; /* when `processor_us` was read */
     uint64_t processor_us;
     uint64_t charged_us; /* by the coarse clock: the time before is in `shares` */
-    uint64_t seen_us;    /* the newest reading of the processor time */
     struct turn_job job;
     size_t share_count;
     struct share shares[SHARES_MAX];
@@ -70,7 +70,6 @@ static void charge_job(void)
         return;
     }
     struct share *share = share_of(meter.job);
-    meter.seen_us = meter.options.processor_us();
     meter.charged_us += us;
     share->us += us;
     if (share->job.stream == meter.job.stream) {
@@ -102,16 +101,24 @@ void turn_job_set_stream(uint64_t log_group)
     meter.job.stream = log_group;
 }
 
+static uint64_t stint_now_us(void)
+{
+    return meter.is_in_turn ? meter.options.now_us() : clock_now_us();
+}
+
+struct stint stint_begin_for(uint64_t us)
+{
+    return (struct stint){stint_now_us() + us};
+}
+
 struct stint stint_begin(void)
 {
-    charge_job();
-    return (struct stint){meter.seen_us};
+    return meter.is_in_turn ? stint_begin_for(STINT_US) : (struct stint){UINT64_MAX};
 }
 
 bool stint_is_over(struct stint self)
 {
-    charge_job();
-    return meter.seen_us - self.began_us >= STINT_US;
+    return stint_now_us() >= self.until_us;
 }
 
 static struct turn_job longest_job(void)
@@ -131,7 +138,6 @@ static uint64_t read_processor(uint64_t now_us)
 {
     uint64_t used_us = meter.options.processor_us() - meter.processor_us;
     meter.processor_us += used_us;
-    meter.seen_us = meter.processor_us;
     meter.read_at_us = now_us;
     return used_us;
 }

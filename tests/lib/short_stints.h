@@ -7,11 +7,10 @@
 
 static unsigned short_stints_looks;
 
-/* A look reads two clocks. */
 static inline uint64_t short_stints_read_us(void)
 {
     static uint64_t now_us;
-    now_us += STINT_US / (2 * short_stints_looks) + 1;
+    now_us += STINT_US / short_stints_looks + 1;
     return now_us;
 }
 

@@ -120,14 +120,14 @@ TEST(the_longest_job_is_found_among_any_number_of_kinds)
     turns_stop();
 }
 
-TEST(a_stint_ends_by_its_own_work_and_not_by_a_stall)
+TEST(a_stint_ends_after_its_time_but_only_in_a_measured_turn)
 {
     begin_first_turn();
     compute(100000);
     struct stint stint = stint_begin();
-    wall_us += 8000000;
+    compute(STINT_US - 1);
     ck_assert(!stint_is_over(stint));
-    compute(STINT_US);
+    wall_us++; /* the thread waits */
     ck_assert(stint_is_over(stint));
     turns_stop();
     stint = stint_begin();
