@@ -6,7 +6,7 @@
 #include "adminctl/backup/archive.h"
 #include "common/run/conf_text.h"
 
-/* join tokens begin with this text: common/wire/invitation.c */
+/* join tokens begin with this text: common/daemon/invitation.c */
 static const char token_prefix[] = "rgj1.";
 static const char removed[] = "(removed)";
 

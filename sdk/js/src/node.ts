@@ -43,7 +43,8 @@ function readLoginFile(path: string): string {
   // Node.js reads invalid bytes as U+FFFD. NULs give away UTF-16 without a byte order mark.
   const badLine = text.split("\n").findIndex((line) => /[\0\uFFFD]/.test(line)) + 1;
   if (badLine !== 0) {
-    throw usage(`${path}, line ${badLine}: not UTF-8: convert it with \`iconv -f UTF-16 -t UTF-8\``);
+    const remedy = "convert it with `iconv -f UTF-16 -t UTF-8` (or -f WINDOWS-1252)";
+    throw usage(`${path}, line ${badLine}: not UTF-8: ${remedy}`);
   }
   const line = text.trim(); // also removes a byte order mark
   if (/^railgun:\/\/.*$/.test(line)) return line;
