@@ -18,7 +18,7 @@ def requests(_: Node) -> set[str]:
     names = set()
     others = {SOURCE / "frontd/nats/core/socket.c", SOURCE / "frontd/amqp/monitor/monitor.c"}
     for file in set(SOURCE.glob("frontd/**/*.c")) - others:
-        text, port = file.read_text(), MONITOR * (file.parent.name == "nats_monitor")
+        text, port = file.read_text(), MONITOR * (file.match("nats/monitor/*"))
         for name, start in re.findall(r'#define (\w+) +"(/[^"]*)"', text):
             text = text.replace(f'{name} "', f'"{start}')
         names |= {f"{a} {port}{b}" for a, b in re.findall(r'\{"([A-Z]+)",\s*"(/[^"]*)"', text)}
