@@ -1,5 +1,4 @@
-/* health: see the header. Must never say ok about something that it knows nothing of, except for
- * nodes whose release cannot report: they count as healthy while the others reach their daemons. */
+/* health: see the header. Must never say ok about something that it knows nothing of. */
 #include "raftd/health/health.h"
 
 #include <inttypes.h>
