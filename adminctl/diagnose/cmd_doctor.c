@@ -179,7 +179,10 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
         } else if (strcmp(state, "down") == 0 && is_running(place, name)) {
             add_hung(doctor, place, name);
         } else if (strcmp(state, "waiting") == 0) {
-            doctor_add(doctor, "daemon", "start what it waits for, or correct cluster.seeds",
+            doctor_add(doctor, "daemon",
+                       has_status && health_is_old_level(*ret_status)
+                           ? "raise the level, as the check `cluster` says"
+                           : "start what it waits for, or correct cluster.seeds",
                        "%s: %s", name, or_empty(daemon->detail));
         } else if (strcmp(state, "ready") != 0 && strcmp(state, "down") != 0) {
             doctor_add(doctor, "daemon", "wait a moment; then look for errors in its log",
