@@ -23,10 +23,6 @@
 
 #define MIRROR_NAME_TAKEN "the name is taken by another stream at this site"
 
-#define MIRROR_NEEDS_JOBS "it has timers, priorities or a rate: upgrade the site of the copy"
-
-#define MIRROR_NEEDS_QUEUES "it is a queue, or has bindings: upgrade the site of the copy"
-
 /* A mirror's problem begins with this if no planned promotion may ignore it. */
 #define MIRROR_LACKS_OUTCOMES "the outcomes of Kafka's transactions are not copied yet"
 

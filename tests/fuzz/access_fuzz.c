@@ -3,6 +3,7 @@
  * is tested, then its bytes. */
 #include "common/access/reserved.h"
 #include "common/access/rules_advice.h"
+#include "common/access/rules_upgrade.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
 #include "common/access/users.h"
