@@ -11,6 +11,8 @@
 #include "common/wire/client.view.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/spec/topic_spec.h"
+
 void backup_group_release(struct backup_group *self)
 {
     mem_free(self->name);
@@ -485,8 +487,9 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "next_offset") || is(field, "end_offset")) {
             self.next_offset = take_number(parser);
         } else if (is(field, "spec") && self.spec == NULL) {
-            self.spec =
-                (Railgun__StreamSpec *) take_spec(&reading, &railgun__stream_spec__descriptor);
+            LOCAL_MESSAGE(ProtobufCMessage, saved);
+            saved = take_spec(&reading, &railgun__stream_spec__descriptor);
+            self.spec = topic_spec_in_fields((const Railgun__StreamSpec *) saved);
         } else if (is(field, "epochs_above") && self.spec != NULL) {
             self.spec->epochs_above = take_number(parser);
         } else if (is(field, "groups") && self.groups == NULL) {

@@ -21,7 +21,6 @@
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 #include "adminctl/spec/stored.h"
-#include "adminctl/spec/topic_spec.h"
 
 #define NOT_GIVEN UINT64_MAX
 
@@ -144,9 +143,7 @@ static void choose_names(struct restore *self)
         part->stream = mem_strdup(given_name == NULL ? part->backup.name
                                   : self->count == 1 ? given_name
                                                      : PARTITION_NAME(given_name, i));
-        Railgun__StreamSpec *spec = topic_spec_in_fields(part->backup.spec);
-        SCAN_FREE(&part->backup.spec);
-        part->backup.spec = spec;
+        Railgun__StreamSpec *spec = part->backup.spec;
         if (given_name != NULL && self->count > 1 && kafka_is_mapped(topic, i)) {
             note_topic(spec, topic);
         }
