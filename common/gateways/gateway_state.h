@@ -1,7 +1,7 @@
 /* gateway_state: the state that the gateways keep in a StreamSpec or GroupSpec.
  *
- * The state is written as fields. Data from below level 5 has it as lines of `labels`, and so do old
- * backups and plans. Only this module reads those lines:
+ * The state is written as fields. Catalogues of format 4 and earlier have it as lines of `labels`,
+ * and so do old backups and plans. Only this module reads those lines:
  *
  *     field                             line of `labels`
  *     StreamSpec.partitions             kafka.partitions=N

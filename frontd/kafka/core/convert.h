@@ -1,5 +1,5 @@
-/* convert: checks one batch of a Produce against the rules of its topic, and turns it into the batch
- * of a Publish, packed or plain. No I/O, and no state of the daemon. @thread any */
+/* convert: checks one batch of a Produce against the rules of its topic, and appends its records
+ * to a Publish, packed or plain. No I/O, and no state of the daemon. @thread any */
 #ifndef FRONTD_KAFKA_CORE_CONVERT_H
 #define FRONTD_KAFKA_CORE_CONVERT_H
 

@@ -1,6 +1,6 @@
-/* fetch_ahead: reads and converts the pages of a consumer's next Fetch while it works on the last
- * reply. Owns fetched->ahead. Must never decide what a client gets: that Fetch still sends its Read,
- * and takes the page only if logd answers that all its records can still be read. */
+/* fetch_ahead: reads and converts the pages of a consumer's next Fetch while the consumer works on
+ * the last reply. Owns fetched->ahead. Must never decide what a client gets: the next Fetch still
+ * sends its Read, and takes the page only if logd answers that all its records are still there. */
 #include "frontd/kafka/core/fetch.h"
 
 #include "common/base/invariant.h"

@@ -1,4 +1,5 @@
-/* checks: gives jet_check what the catalogue knows about a request, and sends its refusal. */
+/* checks: decides whether a client may have the stream or consumer configuration that it has sent.
+ * It adds the stored settings to the rules of jet_check.h, and sends the refusal. */
 #include "frontd/nats/jetstream/private.h"
 
 #include "common/gateways/jet_check.h"

@@ -1,4 +1,5 @@
-/* member: makes members, takes pull requests, and does what is due. See member.h. */
+/* member: creates the members of groups (member.h), takes the pull requests of their clients, and
+ * runs their timers: heartbeats, expired requests and the next native Pull. */
 #include "frontd/nats/jetstream/member.h"
 
 #include "common/base/clock.h"

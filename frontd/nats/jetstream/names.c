@@ -1,4 +1,5 @@
-/* names: the names of streams and consumers, native and as shown, and what has such a name. */
+/* names: finds streams, groups and members by name, and writes their names as NATS clients see
+ * them. */
 #include "frontd/nats/jetstream/private.h"
 
 #include "frontd/catalog/peers.h"

@@ -1,4 +1,5 @@
-/* wishes: checks that the stream and the user's rights allow what a publish asks for. */
+/* wishes: checks what the headers of a JetStream publish ask for, such as an expected sequence, a
+ * rollup or a schedule, against the settings of the stream and the rights of the user. */
 #include "frontd/nats/jetstream/private.h"
 
 #include "common/base/topic.h"
