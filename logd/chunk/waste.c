@@ -8,6 +8,7 @@
 enum {
     ERROR_PARTS = 8,            /* a place keeps at least 7/8 of what was measured */
     BLANKS_BYTES_MAX = 4 << 10, /* a larger place has more than blanks */
+    FULL_DISK_PARTS = 8,        /* on a full disk, it is worth a copy to free 1/8 of a file */
     REST_BYTES = 8 << 20,
     READ_BYTES_MIN = 4 << 10, /* what reading a block costs at least */
 };
@@ -149,8 +150,15 @@ bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint6
 
 /* --- choosing --- */
 
+/* A full disk may have nothing else to free. Here, places that were trimmed away count, too. */
+static bool helps_full_disk(struct chunk_file *file)
+{
+    return file->kept < file->baseline_bytes - file->baseline_bytes / FULL_DISK_PARTS &&
+           !file->is_damaged && !places_is_evicted(file);
+}
+
 /* Returns true if a file did not fit. */
-static bool choose_files(const struct chunks *self, uint64_t room)
+static bool choose_files(const struct chunks *self, uint64_t room, bool is_full)
 {
     uint64_t left = WASTE_KEPT_BYTES;
     bool has_more = false;
@@ -161,8 +169,9 @@ static bool choose_files(const struct chunks *self, uint64_t room)
                 struct chunk_file *file = place->file;
                 if (round == 0) {
                     file->is_joined = false;
-                } else if (place->waste.bytes != 0 && !file->is_joined &&
-                           places_is_wasteful(file)) {
+                } else if (!file->is_joined &&
+                           (is_full ? helps_full_disk(file)
+                                    : place->waste.bytes != 0 && places_is_wasteful(file))) {
                     uint64_t stored = places_share(file->bytes, file->kept, file->all_raw_bytes);
                     file->is_joined = file->kept <= left && stored <= room;
                     left -= file->is_joined ? file->kept : 0;
@@ -192,13 +201,13 @@ static bool take_row(const struct place_list *list, size_t *at, struct chunk_res
     return rest.end != rest.first;
 }
 
-bool waste_find(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud)
+bool waste_find(struct chunks *self, uint64_t room, bool is_full, chunks_rest_fn *visit, void *ud)
 {
     struct chunk_rest rest;
-    if (!self->has_waste) {
+    if (!self->has_waste && !is_full) {
         return false;
     }
-    bool has_more = choose_files(self, room);
+    bool has_more = choose_files(self, room, is_full);
     self->has_waste = has_more;
     HASH_EACH (const struct place_list, list, self->place_lists) {
         for (size_t at = 0; at < list->count;) {

@@ -26,10 +26,10 @@ struct waste_walk {
 bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint64_t bytes_max,
                    struct waste_walk *walk);
 
-/* Visit the records of files that are about half waste. Their kept records have at most
- * WASTE_KEPT_BYTES, and need about `room` bytes of the disk at most. Returns true if others did not
- * fit. */
+/* Visit the records of files that are about half waste; if the disk `is_full`, an eighth is enough.
+ * Their kept records have at most WASTE_KEPT_BYTES, and need about `room` bytes of the disk at
+ * most. Returns true if others did not fit. */
 enum { WASTE_KEPT_BYTES = 64 << 20 };
-bool waste_find(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud);
+bool waste_find(struct chunks *self, uint64_t room, bool is_full, chunks_rest_fn *visit, void *ud);
 
 #endif

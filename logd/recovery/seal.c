@@ -362,8 +362,8 @@ static void find_waste(struct sealer *self)
     self->is_surveyed = false;
     self->thins = true;
     if (loop_now_ms(logd->loop) < self->thin_after_ms || !has_room(self) ||
-        waste_find(logd->chunks, self->most < PLAN_BYTES ? self->most : UINT64_MAX, on_rest,
-                   logd)) {
+        waste_find(logd->chunks, self->most < PLAN_BYTES ? self->most : UINT64_MAX,
+                   journal_is_full(logd->journal), on_rest, logd)) {
         survey_note(self->survey);
     }
 }

@@ -36,10 +36,11 @@ uint64_t survey_waste_below(const struct stream *stream)
     return stream->ids != NULL ? min_u64(below, ids_from(stream->ids)) : below;
 }
 
+/* A full disk cannot wait until trimming has passed a whole file. */
 static bool may_have_waste(const struct stream *stream)
 {
-    return stream->removal.removed.total != 0 && stream->replica != NULL &&
-           chunks_end(stream->logd->chunks, &stream->id) != 0;
+    return (stream->removal.removed.total != 0 || journal_is_full(stream->logd->journal)) &&
+           stream->replica != NULL && chunks_end(stream->logd->chunks, &stream->id) != 0;
 }
 
 /* Returns true if the stream is done. */

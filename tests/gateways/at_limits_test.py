@@ -4,16 +4,18 @@
 import json
 import os
 import re
+import shutil
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import partial
+from itertools import cycle
 
 from amqp_health_test import fill, is_refused, main_with_own_mounts, small_node
 from amqp_monitor_test import channel_of
 from amqp_wire import Wire, message, method
-from gateway_node import PATIENCE, Node, wait_for
+from gateway_node import PATIENCE, Node, run, wait_for
 from pika.spec import Basic, Channel, Confirm, Connection, Exchange, Queue, Tx  # type: ignore[import]
 
 BLOCKING = Connection.Blocked, Connection.Unblocked
@@ -171,6 +173,32 @@ def test_a_full_disk_uploads_small_streams(_: Node) -> None:
             node.adminctl("stream", "ensure", name)
             wait_for(partial(takes, node, name, os.urandom(8 * NOISE_BYTES)))
             wait_for(partial(takes, node, name, b"the last record stays on the disk"))
+
+
+def test_a_full_disk_frees_purged_records_in_files_that_streams_share(_: Node) -> None:
+    def resize(size: int) -> None:
+        run("mount", "-o", f"remount,size={size}", disk)
+
+    def is_rewritten() -> bool:
+        resize(shutil.disk_usage(disk).used + (20 << 20))  # the disk stays full
+        return not shared[0].exists()
+
+    names = [f"q{number}" for number in range(8)]
+    with small_node() as node, Wire(node) as wire:
+        disk = node.dir / "data/logd"
+        resize(128 << 20)
+        for name in names:
+            wire.declare(name)
+        wire.call(Confirm.Select())
+        for name in cycle(names):
+            wire.send(message(name, os.urandom(NOISE_BYTES)))
+            wire.read(Basic.Ack)
+            if shared := list(disk.glob("chunks/*.rgc")):
+                break
+        for name in names[:2]:
+            node.adminctl("stream", "purge", name, "--yes", name)
+        wait_for(is_rewritten)
+        assert len(wire.call(Basic.Get(queue=names[2])).body) == NOISE_BYTES
 
 
 def test_a_job_that_is_requeued_for_ever_leaves_the_working_room_to_others(_: Node) -> None:

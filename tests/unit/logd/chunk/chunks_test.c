@@ -271,10 +271,10 @@ TEST(all_chunks_are_searched_for_waste_only_if_a_file_has_enough)
     remove_and_measure(&node, &removed, 201, 230);
     ck_assert(!node.chunks->has_waste);
     chunks_trim(node.chunks, &B, UINT64_MAX);
-    ck_assert(!waste_find(node.chunks, UINT64_MAX, note_rest, &rest));
+    ck_assert(!waste_find(node.chunks, UINT64_MAX, false, note_rest, &rest));
     ck_assert_uint_eq(rest.first, 201);
     remove_and_measure(&node, &removed, 140, 199);
-    ck_assert(!waste_find(node.chunks, UINT64_MAX, note_rest, &rest));
+    ck_assert(!waste_find(node.chunks, UINT64_MAX, false, note_rest, &rest));
     ck_assert(rest.first == 101 && rest.end == 301);
 }
 
