@@ -26,6 +26,7 @@ enum {
     MIB = 1 << 20,
     DISK_MIB = 40,
     BALLAST_MIB = 20,
+    SMALL_BALLAST_MIB = 14, /* the records that fit beside it are larger than the working room */
     RECORD_BYTES = 32 << 10,
     CHANNEL = 1
 };
@@ -196,7 +197,7 @@ TEST_WITHIN(an_old_record_of_another_stream_does_not_keep_the_space_of_a_deleted
     if (node == NULL) {
         return;
     }
-    ballast_put(node, 1, BALLAST_MIB * MIB);
+    ballast_put(node, 1, SMALL_BALLAST_MIB * MIB);
     node_start_all(node);
     struct raw *raw = raw_open(node);
     char *payload = payload_new();
@@ -210,7 +211,7 @@ TEST_WITHIN(an_old_record_of_another_stream_does_not_keep_the_space_of_a_deleted
     node_kill(node, NODE_LOGD);
     ballast_put(node, 2, 0);
     ballast_take(node, 1);
-    ballast_put(node, 3, BALLAST_MIB * MIB - 7 * MIB / 2);
+    ballast_put(node, 3, SMALL_BALLAST_MIB * MIB - 7 * MIB / 2);
     node_set(node, NODE_LOGD, "history.seal=true");
     node_restart(node, NODE_LOGD);
     node_expect(node, "$A stream delete orders --now --yes orders", OK);
@@ -242,7 +243,7 @@ TEST_WITHIN(removing_records_makes_room_on_a_full_disk, 120)
     if (node == NULL) {
         return;
     }
-    ballast_put(node, 1, BALLAST_MIB * MIB);
+    ballast_put(node, 1, SMALL_BALLAST_MIB * MIB);
     node_start_all(node);
     struct raw *raw = raw_open(node);
     char *payload = payload_new();
@@ -253,7 +254,7 @@ TEST_WITHIN(removing_records_makes_room_on_a_full_disk, 120)
     node_kill(node, NODE_LOGD);
     ballast_put(node, 2, 0);
     ballast_take(node, 1);
-    ballast_put(node, 3, BALLAST_MIB * MIB - 7 * MIB / 2);
+    ballast_put(node, 3, SMALL_BALLAST_MIB * MIB - 7 * MIB / 2);
     node_set(node, NODE_LOGD, "history.seal=true");
     node_restart(node, NODE_LOGD);
     node_expect(node, "$A stream info orders", OK);
@@ -490,7 +491,7 @@ TEST_WITHIN(a_full_disk_gets_the_room_of_removed_records_behind_a_file_of_kept_o
                 "head -c 500000 /dev/urandom | $A put kept k.$n || exit; done; "
                 "while head -c 500000 /dev/urandom | $A put t k.$n; do n=$((n + 1)); done",
                 OK);
-    ballast_put(node, 0, (off_t) 5 * MIB);
+    ballast_put(node, 0, (off_t) 8 * MIB);
     ballast_put(node, 1, 0);
     ballast_take(node, 0);
     node_kill_all(node);

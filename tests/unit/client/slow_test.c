@@ -112,8 +112,9 @@ static void give(struct rg_client *client)
 static int give_and_work_on(void *ud, struct rg_consumer *consumer, const struct rg_record *record)
 {
     struct giver *giver = ud;
-    give(giver->client);
+    /* After the publishes, it would wait for their answers, which are read after the callback. */
     ck_assert_int_eq(rg_ack(consumer, record->offset, record->offset), 0);
+    give(giver->client);
     fake_await(giver->fake, all_has_come);
     return 0;
 }
