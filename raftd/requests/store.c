@@ -106,7 +106,7 @@ static int fence(const struct check *check, struct object_store *store)
                        uuid_equal(&check->owner, catalog_cluster(raftd_catalog(check->raftd)));
     int error = note_owner(check, store);
     error = error == 0 && !is_repeated ? object_store_note_taking(store, &check->owner) : error;
-    return error == 0 ? object_store_renew_mark(store, false) : error;
+    return error == 0 ? object_store_renew_mark(store, 0) : error;
 }
 
 static void save(const struct check *check, bool has_no_owner)

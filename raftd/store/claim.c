@@ -21,9 +21,6 @@
 static const char OTHER[] =
     "another cluster uses it, or a copy of this one: nothing is stored or deleted there. If only "
     "this cluster shall use it: `adminctl store take-over --yes`";
-static const char IS_AHEAD[] = "it is newer than the disks, which are an old copy: nothing is "
-                               "stored or deleted there. To take "
-                               "its newer records and use it: `adminctl store take-over --yes`";
 static const char HALF_TAKEN[] =
     "its take-over is not complete: nothing is stored or deleted there until `adminctl store "
     "take-over --yes` has succeeded";
@@ -109,7 +106,6 @@ static void allow(struct claim *self)
                       : is_on_hold(self)                         ? ON_HOLD
                       : object_store_doubts_key(self->store)     ? WRONG_KEY
                       : catch_up_is_due(self->catch_up)          ? catch_up_problem(self->catch_up)
-                      : self->ownership.is_behind                ? IS_AHEAD
                       : self->ownership.state == OWNER_OTHER     ? OTHER
                       : object_store_is_being_taken(self->store) ? HALF_TAKEN
                       : self->misses >= MISSES_MAX               ? ELSEWHERE
@@ -181,7 +177,9 @@ static void act(struct claim *self, enum ownership_step step)
 {
     int error = 0;
     if (step == OWNER_CONTINUE || step == OWNER_GIVE_UP) {
-        error = object_store_renew_mark(self->store, step == OWNER_CONTINUE);
+        struct ownership_marks marks = marks_of(self);
+        uint64_t kept = ownership_mark_to_keep(&self->ownership, &marks);
+        error = object_store_renew_mark(self->store, step == OWNER_CONTINUE ? kept : 0);
     }
     if (error != 0 || step == OWNER_WAIT || step == OWNER_GIVE_UP) {
         return; /* an error is logged, and the next look tries it again */

@@ -530,12 +530,12 @@ void object_store_marks(const struct object_store *self, struct ownership_marks 
     ret_marks->old = self->settings != NULL ? self->settings->old_mark : 0;
 }
 
-int object_store_renew_mark(struct object_store *self, bool keeps_old)
+int object_store_renew_mark(struct object_store *self, uint64_t old_mark)
 {
     Railgun__StoreSettings wanted = *self->settings;
     wanted.changed_us++; /* newer, but people see the same time */
     wanted.has_old_mark = 1;
-    wanted.old_mark = keeps_old ? wanted.mark : 0;
+    wanted.old_mark = old_mark;
     wanted.has_mark = 1;
     wanted.mark = entropy_u64();
     return change(self, &wanted);

@@ -47,8 +47,8 @@ int object_store_note_restored(struct object_store *self, Railgun__StoreRestored
 
 /* The marks of this cluster for the object `owner`; `cluster` is left out. */
 void object_store_marks(const struct object_store *self, struct ownership_marks *ret_marks);
-/* Choose a new mark, and save it. Returns 0 or an error of the file system. */
-int object_store_renew_mark(struct object_store *self, bool keeps_old);
+/* Choose a new mark, and save it with this old one; 0: none. Returns 0 or an error of the disk. */
+int object_store_renew_mark(struct object_store *self, uint64_t old_mark);
 /* A take-over from this cluster begins; NULL: it ends. Returns 0 or an error of the file system. */
 int object_store_note_taking(struct object_store *self, const struct uuid *from);
 bool object_store_is_being_taken(const struct object_store *self);

@@ -21,14 +21,22 @@ static void put_mark(const struct ownership_marks *marks, uint64_t mark, char re
     (void) snprintf(ret_text, OWNER_TEXT, "%s %016" PRIx64 " ", UUID_TEXT(&marks->cluster), mark);
 }
 
-bool ownership_has_mark(const struct ownership_marks *marks, const char *text)
+static bool begins_with_mark(const struct ownership_marks *marks, uint64_t mark, const char *text)
 {
     char own[OWNER_TEXT];
-    char old[OWNER_TEXT];
-    put_mark(marks, marks->mark, own);
-    put_mark(marks, marks->old, old);
-    return strncmp(text, own, strlen(own)) == 0 ||
-           (marks->old != 0 && strncmp(text, old, strlen(old)) == 0);
+    put_mark(marks, mark, own);
+    return strncmp(text, own, strlen(own)) == 0;
+}
+
+bool ownership_has_mark(const struct ownership_marks *marks, const char *text)
+{
+    return begins_with_mark(marks, marks->mark, text) ||
+           (marks->old != 0 && begins_with_mark(marks, marks->old, text));
+}
+
+uint64_t ownership_mark_to_keep(const struct ownership *self, const struct ownership_marks *marks)
+{
+    return begins_with_mark(marks, marks->old, self->seen) ? marks->old : marks->mark;
 }
 
 bool ownership_is_confirmed(const struct ownership *self, const char *found)

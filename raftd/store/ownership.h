@@ -69,12 +69,15 @@ enum ownership_step {
     OWNER_WAIT,
     OWNER_WRITE,    /* write ownership_next */
     OWNER_AGAIN,    /* the last write has failed: write the same text again */
-    OWNER_CONTINUE, /* choose a new mark, keep the old one, then write */
+    OWNER_CONTINUE, /* choose a new mark, keep the store's as the old one, then write */
     OWNER_GIVE_UP,  /* choose a new mark, forget the old one, and write nothing */
 };
 
 /* Has this cluster written the text, as far as its marks tell? */
 bool ownership_has_mark(const struct ownership_marks *marks, const char *text);
+
+/* For OWNER_CONTINUE: the mark that the store has. It is the old one if the last write has failed. */
+uint64_t ownership_mark_to_keep(const struct ownership *self, const struct ownership_marks *marks);
 
 /* The time between two looks of the node that has written the text. */
 uint64_t ownership_interval_ms(const struct ownership *self, const char *text);

@@ -212,7 +212,7 @@ def test_a_snapshot_of_a_running_node_goes_on_hold_but_a_crash_does_not(_: Node)
         put_disk_back(node)
         node.up()
         wait_for(lambda: is_on_hold(node))
-        assert "an old copy" in attempt(node, "store ship").stderr
+        assert attempt(node, "store ship").returncode == 5
         assert attempt(node, "stream repair --all --accept-loss").returncode == 0
         assert is_on_hold(node)
         do(node, "store take-over --yes", "store ship")

@@ -30,7 +30,8 @@ static void look(struct site *site, char object[OWNER_TEXT], bool write_fails)
     enum ownership_step step = ownership_look(&site->owner, &site->marks, object);
     site->since = is_confirmed ? 0 : site->since;
     if (step == OWNER_CONTINUE || step == OWNER_GIVE_UP) {
-        site->marks.old = step == OWNER_CONTINUE ? site->marks.mark : 0;
+        site->marks.old =
+            step == OWNER_CONTINUE ? ownership_mark_to_keep(&site->owner, &site->marks) : 0;
         site->marks.mark = ++numbers;
     }
     if (step == OWNER_WAIT || step == OWNER_GIVE_UP) {
