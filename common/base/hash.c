@@ -101,8 +101,8 @@ static size_t hash_capacity_for(size_t count)
 
 /* --- the algorithm of both kinds of tables --- */
 
-/* `code` is the key itself in a table of numbers, and the key's hash in a table of byte keys. A slot
- * without a value is free (code 0) or a tombstone of a removed entry (code 1). */
+/* `code` is the key itself in a table of numbers, and the key's hash in a table of byte keys. A
+ * slot without a value is free (code 0) or a tombstone of a removed entry (code 1). */
 struct slot {
     uint64_t code;
     void *value;

@@ -401,8 +401,8 @@ struct chores *loop_chores(struct loop *self)
     return &self->chores;
 }
 
-/* Give the chores one stint: a millisecond, or a fifth of a long turn, so that a busy daemon finishes
- * them too. Returns true if there were chores. */
+/* Give the chores one stint: a millisecond, or a fifth of a long turn, so that a busy daemon
+ * finishes them too. Returns true if there were chores. */
 static bool loop_run_chores(struct loop *self)
 {
     if (!chores_are_waiting(&self->chores)) {

@@ -15,7 +15,7 @@ enum { FITNESS_OLD_CATALOG = 1, FITNESS_SLOW_DISK = 2, FITNESS_FULL_DISK = 4 };
 
 struct fitness *fitness_new(struct logd *logd);
 
-/* This logd has the problem, or no longer has it. Problems of the disk are found by fitness_turn. */
+/* This logd has the problem, or no longer has it. fitness_turn finds the problems of the disk. */
 void fitness_set(struct fitness *self, unsigned problem, bool has_it);
 /* Call it at the end of each turn, after the journal was submitted. */
 void fitness_turn(struct fitness *self);

@@ -43,7 +43,7 @@ static bool may_give_up(const struct stream *stream)
            replica_leader(stream->replica).node != 0;
 }
 
-/* Free the space of the records that the leader has purged or removed. `removed` is an offset set. */
+/* Free the space of records that the leader has purged or removed. `removed` is an offset set. */
 static void give_up(struct stream *stream, const struct log_fetch_ok_view *ok, struct span removed)
 {
     INVARIANT(!stream_leads(stream));

@@ -112,7 +112,7 @@ static void save_if(struct stream *self, bool has_changed)
     }
 }
 
-/* A new term makes the saved time useless. If all replicas crash before they have saved the new one,
+/* A new term makes the saved time useless. If all replicas crash before they save the new time,
  * they lose the time until they start again. */
 static void hurry_if_new(struct stream *self, uint64_t term)
 {
