@@ -214,8 +214,8 @@ bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_
     struct span rest = jwt;
     struct span first = str_take(&rest, '.');
     struct span second = str_take(&rest, '.');
-    json_t *header = jwt_part_read(first, 0);
-    json_t *claims = jwt_part_read(second, 0);
+    json_auto_t *header = jwt_part_read(first, 0);
+    json_auto_t *claims = jwt_part_read(second, 0);
     bool is_version_1 = str_is_any_case(jwt_text(header, "alg"), "ed25519");
     *ret_creds = (struct creds){.claims = second, .signature = rest};
     bool is_good = is_version_1 || str_is_any_case(jwt_text(header, "alg"), "ed25519-nkey")
@@ -225,8 +225,6 @@ bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_
         ret_creds->signed_part =
             is_version_1 ? second : span_make(jwt.data, first.size + 1 + second.size);
     }
-    json_decref(header);
-    json_decref(claims);
     return is_good;
 }
 

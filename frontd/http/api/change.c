@@ -8,22 +8,32 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+bool api_is_unpacked(struct web_call *call, int result)
+{
+    if (result != 0) {
+        web_fail(call, ERR_INTERNAL, "a daemon has sent a malformed answer");
+    }
+    return result == 0;
+}
+
+void api_respond(struct web_call *call, unsigned status, struct output *out)
+{
+    LOCAL_BUF(text);
+    output_render(&out, &text);
+    web_respond(call, status, WEB_JSON, buf_span(&text));
+}
+
 static void previewed(struct web_call *call, const struct gateway_answer *answer)
 {
     LOCAL_MESSAGE(Railgun__PreviewOk, ok);
-    LOCAL_BUF(text);
-    if (answer->type != BODY(PREVIEW_OK)) {
-        return;
-    }
-    if (SCAN_UNPACK(answer->body, railgun__preview_ok, &ok) != 0) {
-        web_fail(call, ERR_INTERNAL, "a daemon has sent a malformed answer");
+    if (answer->type != BODY(PREVIEW_OK) ||
+        !api_is_unpacked(call, SCAN_UNPACK(answer->body, railgun__preview_ok, &ok))) {
         return;
     }
     struct output *out = output_new(OUTPUT_JSON);
     output_object(out, NULL);
     show_preview(out, ok);
-    output_render(&out, &text);
-    web_respond(call, 200, WEB_JSON, buf_span(&text));
+    api_respond(call, 200, out);
 }
 
 void api_ask_change(struct web_call *call, uint32_t type, struct span body)

@@ -303,7 +303,6 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
     static const struct web_events events = {
         .on_answer = settle_answer, .on_problem = settle_problem, .on_end = settle_end};
     struct settling *self = web_use_state(call, &events, sizeof(*self));
-    const char *reason = web_param(call, "reason");
     LOCAL_BUF(body);
     uint64_t ms = UINT64_MAX;
     const char *problem = receipts_read(call->body, &self->receipts);
@@ -314,7 +313,7 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
     } else if (web_param_duration(call, time, ms_max, &ms)) {
         VIEW_WRITE(&body, settle, WITH(stream, span_of(web_param(call, "stream"))),
                    WITH(group, span_of(web_param(call, "group"))), WITH(op, op),
-                   .whole_topic = true, WITH(reason, span_of(reason != NULL ? reason : "")));
+                   .whole_topic = true, WITH(reason, span_or_empty(web_param(call, "reason"))));
         if (ms != UINT64_MAX) {
             pb_append_varint(&body, SETTLE__MS, ms);
         }

@@ -83,8 +83,8 @@ static void remove_records(struct web_call *call)
         web_fail(call, ERR_BAD_REQUEST, "before: must be a number from 1");
     } else {
         VIEW_WRITE(&self->request, remove, WITH(stream, span_of(web_param(call, "stream"))),
-                   .key = span_of(key != NULL ? key : ""),
-                   .filter = span_of(filter != NULL ? filter : ""), .before = before, .keep = keep);
+                   .key = span_or_empty(key), .filter = span_or_empty(filter), .before = before,
+                   .keep = keep);
         web_ask(call, 0, BODY(REMOVE), buf_span(&self->request));
     }
 }

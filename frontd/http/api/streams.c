@@ -16,14 +16,14 @@
 #include "common/wire/table_spec.h"
 
 #include "frontd/http/api/change.h"
+#include "frontd/http/api/records.h"
 #include "frontd/http/api/spec.h"
-#include "frontd/catalog/topic.h"
 
 WEB_FILE(streams_json, "frontd/http/api/streams.json");
 
 enum { LIST_PAGE = 1000 };
 
-/* Send `more`, with the kind and the names of the stream or group in the path. Releases it.
+/* Send `more`, with the kind and the names of the stream or group in the path.
  * Describe, Ensure and Delete have the same numbers for these fields. */
 static void ask_about(struct web_call *call, uint32_t type, struct buf *more)
 {
@@ -39,34 +39,6 @@ static void ask_about(struct web_call *call, uint32_t type, struct buf *more)
     } else {
         api_ask_change(call, type, buf_span(more));
     }
-    buf_release(more);
-}
-
-static void respond(struct web_call *call, unsigned status, struct output *out)
-{
-    LOCAL_BUF(text);
-    output_render(&out, &text);
-    web_respond(call, status, WEB_JSON, buf_span(&text));
-}
-
-/* `result` is that of SCAN_UNPACK. Returns false after web_fail. */
-static bool is_unpacked(struct web_call *call, int result)
-{
-    if (result != 0) {
-        web_fail(call, ERR_INTERNAL, "a daemon has sent a malformed answer");
-    }
-    return result == 0;
-}
-
-/* Append the field if the parameter is true. Returns false after web_fail. */
-static bool read_flag(struct web_call *call, const char *name, uint32_t field, struct buf *out)
-{
-    bool is_set = false;
-    bool is_good = web_param_flag(call, name, &is_set);
-    if (is_good && is_set) {
-        pb_append_varint(out, field, 1);
-    }
-    return is_good;
 }
 
 /* --- describe --- */
@@ -75,7 +47,7 @@ static void described(struct web_call *call, const struct gateway_answer *answer
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     if (answer->type != BODY(DESCRIBE_OK) ||
-        !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__describe_ok, &ok))) {
+        !api_is_unpacked(call, SCAN_UNPACK(answer->body, railgun__describe_ok, &ok))) {
         return;
     }
     struct output *out = output_new(OUTPUT_JSON);
@@ -84,13 +56,13 @@ static void described(struct web_call *call, const struct gateway_answer *answer
         const struct amqp_shown shown = amqp_shown_of(ok->stream->name, ok->stream->spec);
         amqp_show(out, &shown);
     }
-    respond(call, 200, out);
+    api_respond(call, 200, out);
 }
 
 static void describe(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = described};
-    struct buf message = {0};
+    LOCAL_BUF(message);
     call->events = &events;
     VIEW_WRITE(&message, describe, .scope = RAILGUN__SCOPE__SCOPE_TOPIC);
     ask_about(call, BODY(DESCRIBE), &message);
@@ -111,13 +83,13 @@ static void partitions_listed(struct web_call *call, const struct gateway_answer
         output_text(out, "stream", name);
         output_end(out);
     }
-    respond(call, 200, out);
+    api_respond(call, 200, out);
 }
 
 static void list_partitions(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = partitions_listed};
-    struct buf message = {0};
+    LOCAL_BUF(message);
     call->events = &events;
     VIEW_WRITE(&message, describe, .only_settings = true, .partitions = true);
     ask_about(call, BODY(DESCRIBE), &message);
@@ -154,16 +126,12 @@ static bool only_creates(const struct web_call *call)
  * it for the answer. */
 static void make_secret(struct web_call *call, Railgun__GroupSpec *spec, struct buf *message)
 {
-    const struct catalog *catalog = call->frontd->catalog;
-    const struct catalog_stream *stream =
-        session_stream(call->session, topic_real_name(catalog, call->session->namespace_,
-                                                      span_of(web_param(call, "stream"))));
     bool is_dry_run = false;
     if (!web_param_flag(call, "dry_run", &is_dry_run) || is_dry_run) {
         return;
     }
-    bool is_new = stream == NULL ||
-                  catalog_find_group(catalog, stream, span_of(web_param(call, "group"))) == NULL;
+    struct span group = span_of(web_param(call, "group"));
+    bool is_new = catalog_find_group(call->frontd->catalog, api_stream_of(call), group) == NULL;
     bool is_check = ensure_view(buf_span(message)).mode == RAILGUN__ENSURE__MODE__MODE_CHECK;
     const char *given = spec->push->secret;
     if (given != NULL ? strcmp(given, "new") != 0 : !is_new || is_check) {
@@ -209,7 +177,7 @@ static void ensured(struct web_call *call, const struct gateway_answer *answer)
     const char *mode = web_param(call, "mode");
     LOCAL_MESSAGE(Railgun__EnsureOk, ok);
     if (answer->type != BODY(ENSURE_OK) ||
-        !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__ensure_ok, &ok))) {
+        !api_is_unpacked(call, SCAN_UNPACK(answer->body, railgun__ensure_ok, &ok))) {
         return;
     }
     size_t result = (size_t) ok->result < sizeof(results) / sizeof(results[0]) ? ok->result : 0;
@@ -230,7 +198,7 @@ static void ensured(struct web_call *call, const struct gateway_answer *answer)
         if (ok->n_diff != 0) {
             ensure_put_differences(out, ok->diff, ok->n_diff);
         }
-        respond(call, result == RAILGUN__ENSURE_OK__RESULT__CREATED ? 201 : 200, out);
+        api_respond(call, result == RAILGUN__ENSURE_OK__RESULT__CREATED ? 201 : 200, out);
     }
 }
 
@@ -307,7 +275,7 @@ static void deleted(struct web_call *call, const struct gateway_answer *answer)
 {
     LOCAL_MESSAGE(Railgun__DeleteOk, ok);
     if (answer->type != BODY(DELETE_OK) ||
-        !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__delete_ok, &ok))) {
+        !api_is_unpacked(call, SCAN_UNPACK(answer->body, railgun__delete_ok, &ok))) {
         return;
     }
     struct output *out = output_new(OUTPUT_JSON);
@@ -317,23 +285,23 @@ static void deleted(struct web_call *call, const struct gateway_answer *answer)
     } else {
         show_stream_deleted(out, web_param(call, "stream"), ok);
     }
-    respond(call, 200, out);
+    api_respond(call, 200, out);
 }
 
 /* Without reads_unconfirmed, the answer is TIMEOUT while a node may still accept publishes. */
 static void delete_one(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = deleted};
-    struct buf message = {0};
+    LOCAL_BUF(message);
     call->events = &events;
     const char *pin = web_param(call, "stream_id");
     struct uuid id;
+    bool is_now = false;
     if (pin != NULL && uuid_parse(span_of(pin), &id) != 0) {
         web_fail(call, ERR_BAD_REQUEST, "stream_id: must be the ID of a stream");
-    } else if (read_flag(call, "now", DELETE__NOW, &message)) {
-        if (pin != NULL) {
-            pb_append_bytes(&message, DELETE__STREAM_ID, uuid_span(&id));
-        }
+    } else if (web_param_flag(call, "now", &is_now)) {
+        VIEW_WRITE(&message, delete, .now = is_now,
+                   .stream_id = pin != NULL ? uuid_span(&id) : span_of(""));
         ask_about(call, BODY(DELETE), &message);
     }
 }
@@ -353,14 +321,13 @@ static void list_ask(struct web_call *call)
 {
     const struct listing *self = call->ud;
     const char *stream = web_param(call, "stream");
-    const char *prefix = web_param(call, "prefix");
     LOCAL_BUF(message);
     pb_append_varint(&message, LIST__KIND,
                      self->is_of_groups ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM);
     if (stream != NULL) {
         pb_append_bytes(&message, LIST__STREAM, span_of(stream));
     }
-    VIEW_WRITE(&message, list, WITH(prefix, span_of(prefix != NULL ? prefix : "")),
+    VIEW_WRITE(&message, list, WITH(prefix, span_or_empty(web_param(call, "prefix"))),
                WITH(after, buf_span(&self->after)),
                WITH(limit, (uint32_t) min_u64(self->left, LIST_PAGE)),
                WITH(counts, self->has_counts), .details = true,
@@ -374,7 +341,7 @@ static void listed(struct web_call *call, const struct gateway_answer *answer)
     LOCAL_MESSAGE(Railgun__ListOk, ok);
     LOCAL_BUF(text);
     if (answer->type != BODY(LIST_OK) ||
-        !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__list_ok, &ok))) {
+        !api_is_unpacked(call, SCAN_UNPACK(answer->body, railgun__list_ok, &ok))) {
         return;
     }
     bool is_first = !web_has_begun(call);
@@ -419,10 +386,9 @@ static void list(struct web_call *call, bool is_of_groups)
 {
     static const struct web_events events = {
         .on_answer = listed, .on_room = list_ask, .on_end = list_end};
-    const char *after = web_param(call, "after");
     struct listing *self = web_use_state(call, &events, sizeof(*self));
     *self = (struct listing){.is_of_groups = is_of_groups, .has_counts = true, .left = UINT64_MAX};
-    buf_append_text(&self->after, after != NULL ? after : "");
+    buf_append_text(&self->after, or_empty(web_param(call, "after")));
     if (web_param_flag(call, "sums", &self->has_sums) &&
         web_param_flag(call, "parts", &self->has_parts) &&
         web_param_number(call, "limit", UINT64_MAX, &self->left) && self->left == 0) {

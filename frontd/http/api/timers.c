@@ -9,6 +9,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/scan.h"
 
+#include "frontd/http/api/change.h"
 #include "frontd/http/api/records.h"
 
 WEB_FILE(timers_json, "frontd/http/api/timers.json");
@@ -79,7 +80,6 @@ static void put_page(struct output *out, const Railgun__TimersOk *page)
 static void respond(struct web_call *call, const struct gateway_answer *answer, bool is_page)
 {
     LOCAL_MESSAGE(Railgun__TimersOk, ok);
-    LOCAL_BUF(text);
     if (answer->type != BODY(TIMERS_OK)) {
         return;
     }
@@ -96,8 +96,7 @@ static void respond(struct web_call *call, const struct gateway_answer *answer, 
     } else {
         show_timer(out, ok->timers[0]);
     }
-    output_render(&out, &text);
-    web_respond(call, 200, WEB_JSON, buf_span(&text));
+    api_respond(call, 200, out);
 }
 
 void api_timer_respond(struct web_call *call, const struct gateway_answer *answer)

@@ -26,8 +26,7 @@ enum { CHANNEL = 1, FRAME_BYTES = 64 << 10, TIMEOUT_MS_MAX = 600000, REPLIES_MAX
 /* An absent parameter is empty. */
 static struct span param(const struct web_call *call, const char *name)
 {
-    const char *text = web_param(call, name);
-    return span_of(text != NULL ? text : "");
+    return span_or_empty(web_param(call, name));
 }
 
 /* Send a frame that is `body`, then the request's body as an EsMessage. */

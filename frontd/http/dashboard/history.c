@@ -336,9 +336,7 @@ static void get_of_stream_or_group(struct web_call *call)
     const struct catalog_stream *stream =
         catalog_find_stream(catalog, call->session->namespace_, name);
     const struct catalog_group *group =
-        stream != NULL && group_name != NULL
-            ? catalog_find_group(catalog, stream, span_of(group_name))
-            : NULL;
+        catalog_find_group(catalog, stream, span_or_empty(group_name));
     if (!auth_sees(call->session, name)) {
         deny(call, "the history of a stream needs a right to use that stream");
     } else if (stream == NULL || (group_name != NULL && group == NULL)) {

@@ -72,8 +72,7 @@ static void ask(struct web_call *call, uint32_t type, const struct buf *body)
 static void put_text(struct buf *body, uint32_t field, const struct web_call *call,
                      const char *name)
 {
-    const char *text = web_param(call, name);
-    pb_append_bytes(body, field, span_of(text != NULL ? text : ""));
+    pb_append_bytes(body, field, span_or_empty(web_param(call, name)));
 }
 
 /* If the parameter is no number, the call ends, and web_ask will do nothing. */
@@ -317,8 +316,7 @@ static void get_dead_letters(struct web_call *call)
 
 static void change_dead_letters(struct web_call *call, Railgun__DeadLetters__Op op)
 {
-    const char *text = web_param(call, "offsets");
-    struct span rest = span_of(text != NULL ? text : "");
+    struct span rest = span_or_empty(web_param(call, "offsets"));
     LOCAL_BUF(body);
     bool is_all = span_is(rest, "all");
     if (!is_all && !api_put_ranges(&body, DEAD_LETTERS__RANGES, rest)) {
