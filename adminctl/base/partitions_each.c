@@ -114,7 +114,7 @@ static int report(struct round *self)
     put_numbers(&left, self, OUTCOME_LEFT);
     put_numbers(&done, self, OUTCOME_DONE);
     for (uint32_t i = 0; i < chosen->count && !is_nowhere; i++) {
-        if (self->outcomes[i] == OUTCOME_LACKS && self->parts[i] != NULL) {
+        if (self->outcomes[i] == OUTCOME_LACKS) {
             output_discard(&self->parts[i]);
         }
     }
@@ -203,9 +203,7 @@ static int run_round(struct round self, struct ctl *ctl, int (*run)(struct ctl *
     try_all(&self, ctl, run);
     int result = report(&self);
     for (uint32_t i = 0; i < chosen->count; i++) {
-        if (self.parts[i] != NULL) {
-            output_discard(&self.parts[i]);
-        }
+        output_discard(&self.parts[i]);
     }
     buf_release(&self.lack);
     mem_free(self.parts);
