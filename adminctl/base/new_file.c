@@ -36,10 +36,9 @@ int new_file_open(struct new_file *self, const char *path)
 static void sync_folder(const char *path)
 {
     char *copy = mem_strdup(path);
-    int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    LOCAL_FD(fd, open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (fd >= 0) {
         (void) fs_sync_dir(NULL, fd); /* at worst, the file has its old name after a power loss */
-        (void) close(fd);
     }
     mem_free(copy);
 }

@@ -112,8 +112,7 @@ static void written_for(const char *dir, const char *daemon, struct buf *out)
     static const char end[] = "/run";
     node_conf_read(dir, daemon, "run_dir", out);
     const char *text = buf_text(out);
-    if (text[0] != '/' || out->size <= strlen(end) ||
-        strcmp(text + out->size - strlen(end), end) != 0) {
+    if (text[0] != '/' || out->size <= strlen(end) || !str_ends_with(text, end)) {
         buf_reset(out);
         return;
     }

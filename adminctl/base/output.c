@@ -65,9 +65,7 @@ int output_finish(struct output **self)
 {
     LOCAL_BUF(out);
     if (diverted != NULL) {
-        if (*diverted != NULL) {
-            output_discard(diverted);
-        }
+        output_discard(diverted);
         *diverted = *self;
         *self = NULL;
         return 0;

@@ -76,9 +76,9 @@ static void text_read(const config_t *config, const char *name, char *out, size_
 static int counts_read(const config_t *config, struct scale *ret_scale, struct buf *problem)
 {
     struct scale scale = {0};
-    int result = count_read(config, "frontd", &scale.frontd, problem);
-    if (result == 0) {
-        result = count_read(config, "routerd", &scale.routerd, problem);
+    if (count_read(config, "frontd", &scale.frontd, problem) != 0 ||
+        count_read(config, "routerd", &scale.routerd, problem) != 0) {
+        return ERR_BAD_FORMAT;
     }
     text_read(config, "port", scale.port, SCALE_PORT_SIZE);
     text_read(config, "replaced_port", scale.replaced_port, SCALE_PORT_SIZE);
@@ -90,10 +90,8 @@ static int counts_read(const config_t *config, struct scale *ret_scale, struct b
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
         text_read(config, scale_protocols[i], scale.gateway[i], SCALE_PORT_SIZE);
     }
-    if (result == 0) {
-        *ret_scale = scale;
-    }
-    return result;
+    *ret_scale = scale;
+    return 0;
 }
 
 int scale_read(const char *dir, struct scale *ret_scale, struct buf *problem)
@@ -112,6 +110,14 @@ int scale_read(const char *dir, struct scale *ret_scale, struct buf *problem)
     return result;
 }
 
+/* Append a setting with its comment, unless its value is empty. */
+static void text_write(struct buf *out, const char *name, const char *value, const char *comment)
+{
+    if (value[0] != '\0') {
+        buf_printf(out, "# %s\n%s = \"%s\";\n", comment, name, value);
+    }
+}
+
 int scale_write(const char *dir, const struct scale *scale)
 {
     LOCAL_BUF(text);
@@ -125,30 +131,15 @@ int scale_write(const char *dir, const struct scale *scale)
                    "changed.\nport = \"%s\";\nreplaced_port = \"%s\";\n",
                    scale->port, scale->replaced_port);
     }
-    if (scale->cluster_port[0] != '\0') {
-        buf_printf(&text, "# The last up --cluster-port.\ncluster_port = \"%s\";\n",
-                   scale->cluster_port);
-    }
-    if (scale->zone[0] != '\0') {
-        buf_printf(&text, "# The last up --zone.\nzone = \"%s\";\n", scale->zone);
-    }
-    if (scale->machine[0] != '\0') {
-        buf_printf(&text, "# From up --machine or --disk. Do not change it.\nmachine = \"%s\";\n",
-                   scale->machine);
-    }
-    if (scale->listen[0] != '\0') {
-        buf_printf(&text, "# The last up --listen.\nlisten = \"%s\";\n", scale->listen);
-    }
+    text_write(&text, "cluster_port", scale->cluster_port, "The last up --cluster-port.");
+    text_write(&text, "zone", scale->zone, "The last up --zone.");
+    text_write(&text, "machine", scale->machine, "From up --machine or --disk. Do not change it.");
+    text_write(&text, "listen", scale->listen, "The last up --listen.");
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
-        if (scale->gateway[i][0] != '\0') {
-            buf_printf(&text, "# The last up --%s-port: \"on\", or a port.\n%s = \"%s\";\n",
-                       scale_options[i], scale_protocols[i], scale->gateway[i]);
-        }
+        text_write(&text, scale_protocols[i], scale->gateway[i],
+                   STR_FORMAT(80, "The last up --%s-port: \"on\", or a port.", scale_options[i]));
     }
-    if (scale->nats_domain[0] != '\0') {
-        buf_printf(&text, "# The last up --nats-domain.\nnats_domain = \"%s\";\n",
-                   scale->nats_domain);
-    }
+    text_write(&text, "nats_domain", scale->nats_domain, "The last up --nats-domain.");
     char settings[NODE_PATH_MAX];
     return node_conf_update(
         STR_FORMAT(NODE_PATH_MAX, "%s/etc/%s", node_settings_dir(dir, settings), scale_file),

@@ -201,7 +201,6 @@ static int refuse_verb(const char *name, const struct verb *verbs, size_t count,
     struct suggest suggest;
     const char *synonym = typed != NULL ? suggest_synonym(typed) : NULL;
     const char *elsewhere = find_elsewhere(name, typed);
-    int result = CTL_USAGE;
     suggest_start(&suggest, span_or_empty(typed));
     for (size_t i = 0; i < count; i++) {
         buf_printf(&names, "%s%s", i > 0 ? ", " : "", verbs[i].name);
@@ -211,18 +210,17 @@ static int refuse_verb(const char *name, const struct verb *verbs, size_t count,
         }
     }
     if (typed == NULL) {
-        result = ctl_usage("%s: a verb is missing; choose one of: %s", name, buf_text(&names));
-    } else if (elsewhere != NULL) {
-        result = ctl_usage("unknown command '%s %s': use %s", name, typed,
-                           HINT("adminctl %-s", elsewhere));
-    } else if (suggest.best != NULL) {
-        result = ctl_usage("unknown command '%s %s': did you mean '%s %s'?", name, typed, name,
-                           suggest.best);
-    } else {
-        result =
-            ctl_usage("unknown command '%s %s'; choose one of: %s", name, typed, buf_text(&names));
+        return ctl_usage("%s: a verb is missing; choose one of: %s", name, buf_text(&names));
     }
-    return result;
+    if (elsewhere != NULL) {
+        return ctl_usage("unknown command '%s %s': use %s", name, typed,
+                         HINT("adminctl %-s", elsewhere));
+    }
+    if (suggest.best != NULL) {
+        return ctl_usage("unknown command '%s %s': did you mean '%s %s'?", name, typed, name,
+                         suggest.best);
+    }
+    return ctl_usage("unknown command '%s %s'; choose one of: %s", name, typed, buf_text(&names));
 }
 
 int verbs_run(const struct command *command, struct ctl *ctl, int argc, char **argv)

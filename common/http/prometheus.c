@@ -5,6 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/str.h"
+
 enum { NAME_MAX_BYTES = 128, US_PER_S = 1000000 };
 
 void prometheus_begin(struct buf *out, const char *name, const char *help, const char *type)
@@ -22,8 +24,6 @@ static void put_metric(void *ud, const char *name, uint64_t value, const char *h
     static const char us[] = "_us_";
     struct buf *out = ud;
     char shown[NAME_MAX_BYTES];
-    size_t size = strlen(name);
-    bool is_total = size > 6 && strcmp(name + size - 6, "_total") == 0;
     const char *unit = strstr(name, us);
     if (unit != NULL) {
         (void) snprintf(shown, sizeof(shown), "%.*s_seconds_%s", (int) (unit - name), name,
@@ -31,7 +31,7 @@ static void put_metric(void *ud, const char *name, uint64_t value, const char *h
     } else {
         (void) snprintf(shown, sizeof(shown), "%s", name);
     }
-    prometheus_begin(out, shown, help, is_total ? "counter" : "gauge");
+    prometheus_begin(out, shown, help, str_ends_with(name, "_total") ? "counter" : "gauge");
     buf_printf(out, "%s ", shown);
     if (unit != NULL) {
         put_seconds(out, value);

@@ -73,26 +73,16 @@ static struct buf *conf_problem(struct conf_reader *reader, unsigned line, const
     return reader->problem;
 }
 
-static const char *conf_type_text(enum conf_type type)
-{
-    switch (type) {
-    case CONF_STRING:
-        return "a text";
-    case CONF_NUMBER:
-        return "a number";
-    case CONF_SIZE:
-        return "a size: bytes, or \"64k\", \"8M\", \"2G\"";
-    case CONF_DURATION:
-        return "a duration: milliseconds, or \"250ms\", \"5s\", \"10m\", \"1h\"";
-    case CONF_BOOL:
-        return "true or false";
-    }
-    return "";
-}
-
 static void conf_problem_type(struct conf_reader *reader, unsigned line, const struct conf_key *key)
 {
-    buf_printf(conf_problem(reader, line, key->name), "must be %s", conf_type_text(key->type));
+    static const char *const forms[] = {
+        [CONF_STRING] = "a text",
+        [CONF_NUMBER] = "a number",
+        [CONF_SIZE] = "a size: bytes, or \"64k\", \"8M\", \"2G\"",
+        [CONF_DURATION] = "a duration: milliseconds, or \"250ms\", \"5s\", \"10m\", \"1h\"",
+        [CONF_BOOL] = "true or false",
+    };
+    buf_printf(conf_problem(reader, line, key->name), "must be %s", forms[key->type]);
 }
 
 /* The number of letters that differ, counted up to 3: enough to tell a typo from another word. */
@@ -468,20 +458,19 @@ void conf_put_source(const struct conf_table *table, const char *path, const cha
 
 /* --- reload --- */
 
+/* The size of a value that is no string. */
+static size_t conf_size_of(const struct conf_key *key)
+{
+    return key->type == CONF_BOOL ? sizeof(bool) : sizeof(uint64_t);
+}
+
 static bool conf_is_equal(const struct conf_key *key, const void *a, const void *b)
 {
-    switch (key->type) {
-    case CONF_STRING:
+    if (key->type == CONF_STRING) {
         return strcmp(*(char *const *) conf_at_const(a, key),
                       *(char *const *) conf_at_const(b, key)) == 0;
-    case CONF_BOOL:
-        return *(const bool *) conf_at_const(a, key) == *(const bool *) conf_at_const(b, key);
-    case CONF_NUMBER:
-    case CONF_SIZE:
-    case CONF_DURATION:
-        break;
     }
-    return *(const uint64_t *) conf_at_const(a, key) == *(const uint64_t *) conf_at_const(b, key);
+    return memcmp(conf_at_const(a, key), conf_at_const(b, key), conf_size_of(key)) == 0;
 }
 
 /* In a URL, a password may come before the @. */
@@ -494,42 +483,26 @@ static void conf_format_text(const char *text, struct buf *out)
 
 static void conf_format(const struct conf_key *key, const void *values, struct buf *out)
 {
-    switch (key->type) {
-    case CONF_STRING:
-        conf_format_text(*(char *const *) conf_at_const(values, key), out);
-        return;
-    case CONF_BOOL:
-        buf_append_text(out, *(const bool *) conf_at_const(values, key) ? "true" : "false");
-        return;
-    case CONF_NUMBER:
-    case CONF_SIZE:
-    case CONF_DURATION:
-        break;
-    }
-    buf_printf(out, "%" PRIu64, *(const uint64_t *) conf_at_const(values, key));
-    if (key->type == CONF_DURATION) {
-        buf_append_text(out, "ms");
+    const void *value = conf_at_const(values, key);
+    if (key->type == CONF_STRING) {
+        conf_format_text(*(char *const *) value, out);
+    } else if (key->type == CONF_BOOL) {
+        buf_append_text(out, *(const bool *) value ? "true" : "false");
+    } else {
+        buf_printf(out, "%" PRIu64 "%s", *(const uint64_t *) value,
+                   key->type == CONF_DURATION ? "ms" : "");
     }
 }
 
 static void conf_take_over(const struct conf_key *key, void *values, const void *fresh)
 {
-    switch (key->type) {
-    case CONF_STRING: {
+    if (key->type == CONF_STRING) {
         char **string = conf_at(values, key);
         mem_free(*string);
         *string = mem_strdup(*(char *const *) conf_at_const(fresh, key));
-        return;
+    } else {
+        memcpy(conf_at(values, key), conf_at_const(fresh, key), conf_size_of(key));
     }
-    case CONF_BOOL:
-        *(bool *) conf_at(values, key) = *(const bool *) conf_at_const(fresh, key);
-        return;
-    case CONF_NUMBER:
-    case CONF_SIZE:
-    case CONF_DURATION:
-        break;
-    }
-    *(uint64_t *) conf_at(values, key) = *(const uint64_t *) conf_at_const(fresh, key);
 }
 
 unsigned conf_reload(const struct conf_table *table, void *values, const void *fresh,

@@ -72,23 +72,13 @@ static void put_setting(struct buf *out, const char *path, const ProtobufCMessag
     }
 }
 
-static bool is_hidden(const ProtobufCFieldDescriptor *field)
-{
-    static const char *const hidden[] = {SPEC_NAMES_HIDDEN NULL};
-    const char *const *name = hidden;
-    while (*name != NULL && strcmp(*name, field->name) != 0) {
-        name++;
-    }
-    return *name != NULL;
-}
-
 static void put_level(const ProtobufCMessageDescriptor *type, const ProtobufCMessage *message,
                       const char *prefix, const char *shown, struct buf *out)
 {
     for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
         const char *path = STR_FORMAT(128, "%s%s", prefix, field->name);
-        if (!field_is_set(message, field) || is_hidden(field) ||
+        if (!field_is_set(message, field) || setting_is_hidden(field) ||
             strstr(shown, STR_FORMAT(132, " %s ", path)) != NULL) {
             continue;
         }

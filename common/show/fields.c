@@ -31,13 +31,14 @@ ProtobufCMessage *setting_new(const ProtobufCMessageDescriptor *type)
 
 static const char *const units[] = {"", "_ms", "_us", "_bytes", "_percent"};
 
-/* `names` ends with NULL. */
-static bool field_is_in(const ProtobufCFieldDescriptor *field, const char *const *names)
+bool setting_is_hidden(const ProtobufCFieldDescriptor *field)
 {
-    while (*names != NULL && strcmp(*names, field->name) != 0) {
-        names++;
+    static const char *const hidden[] = {SPEC_NAMES_HIDDEN NULL};
+    const char *const *name = hidden;
+    while (*name != NULL && strcmp(*name, field->name) != 0) {
+        name++;
     }
-    return *names != NULL;
+    return *name != NULL;
 }
 
 /* Find a field by one word of a path, which may lack the unit ("max_age"). */
@@ -350,13 +351,10 @@ static int value_put(ProtobufCMessage *message, const ProtobufCFieldDescriptor *
 static ProtobufCMessage *message_in(ProtobufCMessage *message,
                                     const ProtobufCFieldDescriptor *field)
 {
-    ProtobufCMessage *inner;
-    memcpy(&inner, (char *) message + field->offset, sizeof(inner));
-    if (inner == NULL) {
-        inner = setting_new((const ProtobufCMessageDescriptor *) field->descriptor);
-        memcpy((char *) message + field->offset, &inner, sizeof(inner));
+    if (MEMBER_AT(ProtobufCMessage *, message, field->offset) == NULL) {
+        MEMBER_TO_SET(ProtobufCMessage *, message, field->offset) = setting_new(field->descriptor);
     }
-    return inner;
+    return MEMBER_AT(ProtobufCMessage *, message, field->offset);
 }
 
 int setting_put(ProtobufCMessage *message, const char *path, const char *value, struct buf *problem)
@@ -466,8 +464,7 @@ static void level_show(struct output *out, const ProtobufCMessage *message, cons
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
         LOCAL_BUF(path);
         buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", field->name);
-        if (field_is_in(field, (const char *const[]){SPEC_NAMES_HIDDEN NULL}) ||
-            !field_is_set(message, field)) {
+        if (setting_is_hidden(field) || !field_is_set(message, field)) {
             continue;
         }
         LOCAL_BUF(text);

@@ -41,5 +41,7 @@ void setting_show(struct output *out, const ProtobufCMessage *message);
  * also for an unknown value of an enum. */
 bool setting_text(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
                   struct buf *out);
+/* Is this a field that only the server uses, and that people are not shown? */
+bool setting_is_hidden(const ProtobufCFieldDescriptor *field);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/output_tree.h"
 #include "common/show/words.h"
@@ -156,8 +157,7 @@ static const char *cell(const struct node *node, char out[CELL_MAX])
     struct span text = buf_span(shown);
     size_t used = 0;
     if (node->type == NODE_OBJECT || node->type == NODE_LIST) {
-        (void) snprintf(out, CELL_MAX, "%zu", node->children);
-        return out;
+        return str_format(out, CELL_MAX, "%zu", node->children);
     }
     while (text.size > 0 && used < CELL_MAX - 8) {
         size_t size = words_plain_size(text);
@@ -187,14 +187,10 @@ static size_t cell_width(const char *text)
 static void table_cell(struct buf *out, const char *text, size_t width, bool right, bool is_last)
 {
     size_t own = cell_width(text);
-    size_t pad = own < width ? width - own : 0;
-    for (size_t i = 0; right && i < pad; i++) {
-        buf_append_byte(out, ' ');
-    }
-    buf_append_text(out, text);
-    for (size_t i = 0; !right && !is_last && i < pad; i++) {
-        buf_append_byte(out, ' ');
-    }
+    int pad = own < width ? (int) (width - own) : 0;
+    int before = right ? pad : 0;
+    int after = right || is_last ? 0 : pad;
+    buf_printf(out, "%*s%s%*s", before, "", text, after, "");
     buf_append_text(out, is_last ? "\n" : "  ");
 }
 
@@ -216,7 +212,6 @@ static void table_list(struct buf *out, const struct node *list)
 {
     size_t width[COLUMNS_MAX] = {0};
     bool right[COLUMNS_MAX] = {false};
-    size_t columns = 0;
     char text[CELL_MAX];
 
     if (list->first == NULL) {
@@ -229,11 +224,9 @@ static void table_list(struct buf *out, const struct node *list)
              field = field->next, c++) {
             size_t own = cell_width(cell(field, text));
             size_t name = row == list->first ? strlen(field->name) : 0;
-            width[c] = own > width[c] ? own : width[c];
-            width[c] = name > width[c] ? name : width[c];
+            width[c] = max_u64(width[c], max_u64(own, name));
             bool is_unknown = field->type == NODE_RAW && span_is(buf_span(&field->text), "null");
             right[c] = is_unknown && row != list->first ? right[c] : field->type == NODE_RAW;
-            columns = c + 1 > columns ? c + 1 : columns;
         }
     }
     size_t c = 0;
@@ -261,7 +254,7 @@ static void table_node(struct buf *out, const struct node *node)
     }
     for (const struct node *field = node->first; field != NULL; field = field->next) {
         if (field->type != NODE_LIST && field->type != NODE_OBJECT && field->name != NULL) {
-            width = strlen(field->name) > width ? strlen(field->name) : width;
+            width = max_u64(width, strlen(field->name));
         }
     }
     for (const struct node *field = node->first; field != NULL; field = field->next) {
@@ -291,7 +284,7 @@ static void free_node(struct node *node)
 
 void output_discard(struct output **self)
 {
-    if ((*self)->root != NULL) {
+    if (*self != NULL && (*self)->root != NULL) {
         free_node((*self)->root);
     }
     MEM_FREE(*self);
@@ -317,8 +310,7 @@ const char *output_bytes(uint64_t bytes, char *out)
         value /= 1024;
         unit++;
     }
-    (void) snprintf(out, 32, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
-    return out;
+    return str_format(out, 32, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
 }
 
 const char *output_time_us(uint64_t us, char *out)
@@ -326,8 +318,7 @@ const char *output_time_us(uint64_t us, char *out)
     time_t seconds = (time_t) (us / 1000000);
     struct tm parts;
     if (us == 0 || gmtime_r(&seconds, &parts) == NULL) {
-        (void) snprintf(out, 32, "-");
-        return out;
+        return str_format(out, 32, "-");
     }
     size_t used = strftime(out, 32, "%Y-%m-%dT%H:%M:%S", &parts);
     (void) snprintf(out + used, 32 - used, ".%03uZ", (unsigned) (us / 1000 % 1000));

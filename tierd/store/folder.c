@@ -17,17 +17,17 @@
 enum { PUT_TRIES = 10, ID_DIGITS = 32, YOUNG_S = 5 };
 
 struct folder {
-    struct store_base base;
+    struct store base;
     uint64_t tidy_us; /* when to look for empty folders again; monotonic time */
     char path[PATH_MAX - STORE_NAME_SIZE];
 };
 
-static struct folder *folder_of(struct store_base *base)
+static struct folder *folder_of(struct store *base)
 {
     return (struct folder *) (void *) base;
 }
 
-int store_open_folder(const char *path, struct buf *problem, struct store_base **ret_store)
+int store_open_folder(const char *path, struct buf *problem, struct store **ret_store)
 {
     if (path[0] != '/' || strlen(path) >= sizeof(((struct folder *) NULL)->path)) {
         buf_append_text(problem, "the path must begin with a /, as in dir:/mnt/backup/railgun");
@@ -39,14 +39,15 @@ int store_open_folder(const char *path, struct buf *problem, struct store_base *
     return 0;
 }
 
-static void folder_close(struct store_base *base)
+static void folder_close(struct store *base)
 {
     mem_free(base);
 }
 
 /* --- errors --- */
 
-static void explain(struct folder *self, int error)
+/* Write the problem and its remedy. Returns ERR_TIER_UNAVAILABLE. */
+static int fail(struct folder *self, int error)
 {
     bool is_forbidden = errno == EACCES;
     const char *remedy = "";
@@ -66,11 +67,6 @@ static void explain(struct folder *self, int error)
         buf_append_text(&self->base.problem,
                         ": the user that runs Railgun needs the same number on all nodes (id -u)");
     }
-}
-
-static int fail(struct folder *self, int error)
-{
-    explain(self, error);
     return ERR_TIER_UNAVAILABLE;
 }
 
@@ -125,7 +121,7 @@ static int put_once(struct folder *self, const char *name, struct span content)
 }
 
 /* Another thread or node may remove the object's folder while that is still empty. */
-static int folder_put(struct store_base *base, const char *name, struct span content)
+static int folder_put(struct store *base, const char *name, struct span content)
 {
     struct folder *self = folder_of(base);
     int error = ERR_NOT_FOUND;
@@ -135,7 +131,7 @@ static int folder_put(struct store_base *base, const char *name, struct span con
     return error == ERR_NOT_FOUND ? fail(self, error) : error;
 }
 
-static int folder_get(struct store_base *base, const char *name, uint64_t position, uint64_t size,
+static int folder_get(struct store *base, const char *name, uint64_t position, uint64_t size,
                       struct buf *out, uint64_t *ret_object_size)
 {
     struct folder *self = folder_of(base);
@@ -163,7 +159,7 @@ static int folder_get(struct store_base *base, const char *name, uint64_t positi
     return error;
 }
 
-static int folder_remove(struct store_base *base, const char *name)
+static int folder_remove(struct store *base, const char *name)
 {
     struct folder *self = folder_of(base);
     struct objects objects;
@@ -254,9 +250,7 @@ static bool clean(int dir_fd, const char *name, int clock_fd)
 {
     struct stat folder;
     struct stat file;
-    size_t size = strlen(name);
-    size_t end = sizeof(UNFINISHED) - 1;
-    return size > end && strcmp(name + size - end, UNFINISHED) == 0 &&
+    return strlen(name) > strlen(UNFINISHED) && str_ends_with(name, UNFINISHED) &&
            fstat(clock_fd, &folder) == 0 &&
            fstatat(dir_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(file.st_mode) &&
            file.st_mtime + DAY_S < folder.st_mtime && unlinkat(dir_fd, name, 0) == 0;
@@ -349,11 +343,11 @@ static int walk_folder(struct walk *self, const char *name) /* NOLINT(misc-no-re
     return error;
 }
 
-static int folder_list(struct store_base *base, const struct store_query *query, bool *ret_more)
+static int folder_list(struct store *base, const struct store_query *query, bool *ret_more)
 {
     struct folder *self = folder_of(base);
     struct walk walk = {.folder = self, .query = query};
-    int root_fd = fs_open_dir(self->path);
+    LOCAL_FD(root_fd, fs_open_dir(self->path));
     if (root_fd < 0) {
         return fail(self, root_fd);
     }
@@ -364,7 +358,6 @@ static int folder_list(struct store_base *base, const struct store_query *query,
         tidy(root_fd, "r");
         tidy(root_fd, "s");
     }
-    (void) close(root_fd); /* a folder: nothing was written */
     int error = walk_folder(&walk, query->prefix);
     *ret_more = walk.has_more;
     return error;

@@ -36,7 +36,7 @@ enum {
 };
 
 struct s3 {
-    struct store_base base;
+    struct store base;
     struct s3_address address;
     struct s3_exchange *exchange;
     struct s3_answer answer;
@@ -50,15 +50,15 @@ struct s3 {
 struct request {
     const char *method;
     const char *name;  /* "": the bucket */
-    const char *query; /* URL-encoded and sorted */
-    const char *range; /* a header line, or "" */
-    const char *md5;   /* as in s3_sign.h */
+    const char *query; /* URL-encoded and sorted; NULL: none */
+    const char *range; /* a header line; NULL: none */
+    const char *md5;   /* as in s3_sign.h; NULL: none */
     struct span content;
     struct buf *out;
     size_t out_max;
 };
 
-static struct s3 *s3_of(struct store_base *base)
+static struct s3 *s3_of(struct store *base)
 {
     return (struct s3 *) (void *) base;
 }
@@ -170,16 +170,16 @@ static void send_request(struct s3 *self, const struct request *request)
     s3_address_host(&self->address, self->region, &host);
     s3_address_path(&self->address, request->name, &path);
     buf_printf(&url, "%s://%s%s%s%s", self->address.scheme, buf_text(&host), buf_text(&path),
-               request->query[0] != '\0' ? "?" : "", request->query);
+               request->query != NULL ? "?" : "", or_empty(request->query));
     s3_hash(request->content, hash);
     const struct s3_request signing = {.method = request->method,
                                        .host = buf_text(&host),
                                        .path = buf_text(&path),
-                                       .query = request->query,
+                                       .query = or_empty(request->query),
                                        .hash = hash,
-                                       .md5 = request->md5};
+                                       .md5 = or_empty(request->md5)};
     s3_sign(&signing, &self->credentials, self->region, store_now_s(self), &headers);
-    buf_append_text(&headers, request->range);
+    buf_append_text(&headers, or_empty(request->range));
     const struct s3_call call = {
         .method = request->method,
         .url = buf_text(&url),
@@ -358,15 +358,13 @@ static int ask(struct s3 *self, const struct request *request)
 
 /* --- objects --- */
 
-static int s3_put(struct store_base *base, const char *name, struct span content)
+static int s3_put(struct store *base, const char *name, struct span content)
 {
     LOCAL_BUF(nothing);
     char md5[S3_MD5_SIZE]; /* a bucket that locks objects requires it */
     s3_md5(content, md5);
     const struct request request = {.method = "PUT",
                                     .name = name,
-                                    .query = "",
-                                    .range = "",
                                     .md5 = md5,
                                     .content = content,
                                     .out = &nothing,
@@ -374,7 +372,7 @@ static int s3_put(struct store_base *base, const char *name, struct span content
     return ask(s3_of(base), &request) == 0 ? 0 : ERR_TIER_UNAVAILABLE;
 }
 
-static int s3_get(struct store_base *base, const char *name, uint64_t position, uint64_t size,
+static int s3_get(struct store *base, const char *name, uint64_t position, uint64_t size,
                   struct buf *out, uint64_t *ret_object_size)
 {
     struct s3 *self = s3_of(base);
@@ -387,9 +385,7 @@ static int s3_get(struct store_base *base, const char *name, uint64_t position, 
     }
     const struct request request = {.method = "GET",
                                     .name = name,
-                                    .query = "",
                                     .range = range,
-                                    .md5 = "",
                                     .out = out,
                                     .out_max = size != 0 ? size : STORE_OBJECT_MAX};
     int error = ask(self, &request);
@@ -406,16 +402,11 @@ static int s3_get(struct store_base *base, const char *name, uint64_t position, 
     return error;
 }
 
-static int s3_remove(struct store_base *base, const char *name)
+static int s3_remove(struct store *base, const char *name)
 {
     LOCAL_BUF(nothing);
-    const struct request request = {.method = "DELETE",
-                                    .name = name,
-                                    .query = "",
-                                    .range = "",
-                                    .md5 = "",
-                                    .out = &nothing,
-                                    .out_max = 1 << 16};
+    const struct request request = {
+        .method = "DELETE", .name = name, .out = &nothing, .out_max = 1 << 16};
     int error = ask(s3_of(base), &request);
     return error == ERR_NOT_FOUND ? 0 : error;
 }
@@ -441,20 +432,18 @@ static int list_page(struct s3 *self, const struct store_query *query, size_t ke
     const struct request request = {.method = "GET",
                                     .name = "",
                                     .query = buf_text(&text),
-                                    .range = "",
-                                    .md5 = "",
                                     .out = &document,
                                     .out_max = 16 << 20};
     int error = ask(self, &request);
     if (error == 0 && s3_list_read(buf_span(&document), self->address.prefix, query, page) != 0) {
         tell(self, "the store sends no valid list of objects: is this the address of an S3 "
                    "service? Its lists must be sorted by name, and obey start-after");
-        error = ERR_TIER_UNAVAILABLE;
+        return ERR_TIER_UNAVAILABLE;
     }
     return error == 0 ? 0 : ERR_TIER_UNAVAILABLE;
 }
 
-static int s3_list(struct store_base *base, const struct store_query *query, bool *ret_more)
+static int s3_list(struct store *base, const struct store_query *query, bool *ret_more)
 {
     struct s3 *self = s3_of(base);
     struct s3_page page = {0};
@@ -508,7 +497,7 @@ static int take_credentials(struct s3 *self, struct buf *problem)
 }
 
 int store_open_s3(const struct store_options *options, struct buf *problem,
-                  struct store_base **ret_store)
+                  struct store **ret_store)
 {
     struct s3 *self = MEM_NEW(struct s3);
     if (options->credentials != NULL) {
@@ -531,7 +520,7 @@ int store_open_s3(const struct store_options *options, struct buf *problem,
     return 0;
 }
 
-static void s3_close(struct store_base *base)
+static void s3_close(struct store *base)
 {
     struct s3 *self = s3_of(base);
     s3_exchange_destroy(&self->exchange);
