@@ -257,7 +257,7 @@ void raftd_take_copy(struct raftd *self, struct span copy)
         steady_begin_at(self->steady, first_us); /* the copy does not tell the time */
     }
     raftd_forget_asks(self, 0, catalog_revision(self->parts.catalog));
-    watch_seal_followed(self->watch, true);
+    watch_restart(self->watch);
     raftd_save(self);
     if (!self->is_bound && raftd_bind(self) == 0) {
         daemon_ready(self->context);

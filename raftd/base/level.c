@@ -48,7 +48,7 @@ void level_enforce(const struct catalog *catalog, struct bus *bus, struct catalo
         return;
     }
     bus_require_level(bus, level);
-    int error = catalog_log_raise_version(log, cluster_journal_version(level));
+    int error = journal_raise_version(catalog_log_journal(log), cluster_journal_version(level));
     if (error != 0) {
         log_warn("the journal cannot get the version of this level",
                  "level=%" PRIu32 " error=%s action=\"its next file gets it\"", level,

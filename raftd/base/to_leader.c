@@ -144,8 +144,7 @@ static void leader_look(struct wheel_timer *timer, void *ud)
 static void on_end(void *ud)
 {
     struct leader *self = ud;
-    while (!list_is_empty(&self->sent)) {
-        struct passed *passed = LIST_ENTRY(self->sent.next, struct passed, link);
+    LIST_EACH (struct passed, passed, &self->sent, link) {
         bus_request_cancel(self->bus, passed->request);
         passed_end(passed);
     }

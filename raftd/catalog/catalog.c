@@ -39,18 +39,15 @@ void catalog_destroy(struct catalog **self)
     if (catalog == NULL) {
         return;
     }
-    HASH64_EACH (void, object, catalog->groups_by_id) {
-        struct catalog_group *group = (struct catalog_group *) object;
+    HASH64_EACH (struct catalog_group, group, catalog->groups_by_id) {
         index_remove_group(catalog->index, group);
         catalog_group_destroy(&group);
     }
-    HASH64_EACH (void, object, catalog->streams_by_group) {
-        struct catalog_stream *stream = (struct catalog_stream *) object;
+    HASH64_EACH (struct catalog_stream, stream, catalog->streams_by_group) {
         index_remove_stream(catalog->index, stream);
         catalog_stream_destroy(&stream);
     }
-    HASH_EACH (void, object, catalog->exchanges) {
-        struct catalog_exchange *exchange = (struct catalog_exchange *) object;
+    HASH_EACH (struct catalog_exchange, exchange, catalog->exchanges) {
         catalog_exchange_destroy(&exchange);
     }
     hash_destroy(&catalog->exchanges);
@@ -109,32 +106,32 @@ size_t catalog_exchange_count(const struct catalog *self)
 
 const struct catalog_stream *catalog_find_stream(const struct catalog *self, struct span key)
 {
-    return (const struct catalog_stream *) hash_get(self->streams, key);
+    return hash_get(self->streams, key);
 }
 
 const struct catalog_group *catalog_find_group(const struct catalog *self, struct span key)
 {
-    return (const struct catalog_group *) hash_get(self->groups, key);
+    return hash_get(self->groups, key);
 }
 
 const struct catalog_exchange *catalog_find_exchange(const struct catalog *self, struct span key)
 {
-    return (const struct catalog_exchange *) hash_get(self->exchanges, key);
+    return hash_get(self->exchanges, key);
 }
 
 const struct catalog_stream *catalog_next_stream(const struct catalog *self, size_t *cursor)
 {
-    return (const struct catalog_stream *) hash64_next(self->streams_by_group, cursor);
+    return hash64_next(self->streams_by_group, cursor);
 }
 
 const struct catalog_group *catalog_next_group(const struct catalog *self, size_t *cursor)
 {
-    return (const struct catalog_group *) hash64_next(self->groups_by_id, cursor);
+    return hash64_next(self->groups_by_id, cursor);
 }
 
 const struct catalog_exchange *catalog_next_exchange(const struct catalog *self, size_t *cursor)
 {
-    return (const struct catalog_exchange *) hash_next(self->exchanges, cursor);
+    return hash_next(self->exchanges, cursor);
 }
 
 struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span namespace_,
@@ -370,7 +367,7 @@ int catalog_apply_bootstrap(struct catalog *self, const Railgun__CatalogNode *me
     struct uuid cluster;
     if (self->node != 0 || !message->has_node || message->node == 0 || !message->has_cluster ||
         message->level > CLUSTER_LEVEL_NEWEST ||
-        uuid_from_bytes(span_make(message->cluster.data, message->cluster.len), &cluster) != 0) {
+        uuid_from_bytes(bytes_of(message->cluster), &cluster) != 0) {
         return ERR_BAD_FORMAT;
     }
     self->node = message->node;
@@ -488,8 +485,7 @@ int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *co
                          struct ensure_decision *ret_decision)
 {
     struct catalog_new fresh = {.now_us = command->now_us, .grows = command->grows};
-    if (!command->has_fresh_id ||
-        uuid_from_bytes(span_make(command->fresh_id.data, command->fresh_id.len), &fresh.id) != 0 ||
+    if (!command->has_fresh_id || uuid_from_bytes(bytes_of(command->fresh_id), &fresh.id) != 0 ||
         catalog_replicas_from(command->founders, command->n_founders, &fresh.founders) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -502,8 +498,7 @@ int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *co
     catalog_decide(self, &request, ret_decision);
     struct catalog_new dlq = fresh;
     if (command->has_fresh_dlq_id &&
-        uuid_from_bytes(span_make(command->fresh_dlq_id.data, command->fresh_dlq_id.len),
-                        &dlq.id) == 0) {
+        uuid_from_bytes(bytes_of(command->fresh_dlq_id), &dlq.id) == 0) {
         catalog_dead_decide(self, &request, ret_decision);
         catalog_dead_create(self, &request, &dlq, ret_decision);
     }
@@ -652,7 +647,7 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
         outcome->command = CATALOG_AMENDMENT;
         return catalog_apply_amendment(self, command->amendment, &time, outcome);
     }
-    struct span change = span_make(command->roster.data, command->roster.len);
+    struct span change = bytes_of(command->roster);
     outcome->command = CATALOG_ROSTER;
     if (rosters_accept(&self->rosters, change)) {
         catalog_put_roster(self, change);

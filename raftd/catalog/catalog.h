@@ -244,13 +244,12 @@ void catalog_pack_all(const struct catalog *self, catalog_pack_fn *put, void *ud
 
 /* --- following another node --- */
 
-/* Take all further changes from catalog_follow, and none from commands. Call it before or after
- * restoring a saved state of the same cluster and node. */
+/* Give the catalogue this identity without a bootstrap command, so that it can take snapshots. Call
+ * it before or after restoring a saved state of the same cluster and node. */
 void catalog_become_follower(struct catalog *self, const struct uuid *cluster, uint64_t node);
-/* Apply an encoded CatalogChanges. Returns 0: the catalogue now has the revision of these changes;
- * ERR_INCOMPLETE: the rest follows in the next message; or ERR_BAD_FORMAT: ask for a new snapshot.
- * Until it comes, other changes are ignored, with ERR_INCOMPLETE. */
-int catalog_follow(struct catalog *self, struct span changes, bool *ret_is_snapshot);
+/* Replace all objects and the revision by a CatalogChanges that has a whole catalogue. After
+ * ERR_BAD_FORMAT, the catalogue may be incomplete. */
+int catalog_follow(struct catalog *self, struct span snapshot);
 
 /* Append a CatalogCopy. `base` says where the log continues after the copy; catalog_take_copy
  * returns it again. */

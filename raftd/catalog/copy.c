@@ -67,7 +67,6 @@ uint64_t catalog_copy_revision(struct span copy)
 
 int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_base)
 {
-    bool is_snapshot;
     LOCAL_MESSAGE(Railgun__CatalogState, state);
     struct cluster_table *nodes = NULL;
     struct uuid cluster;
@@ -82,7 +81,7 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
     }
     self->follows = true;
     if (error == 0) {
-        error = catalog_follow(self, parts.changes, &is_snapshot);
+        error = catalog_follow(self, parts.changes);
     }
     if (error == 0) {
         if (state->cluster != NULL) {
@@ -90,16 +89,8 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
             nodes = NULL;
         }
         self->cluster = cluster;
-        self->next_log_group = state->next_log_group;
-        self->next_group_id = state->next_group_id;
         self->node_created_us = state->node->created_us;
-        railgun__catalog_numbers__init(&self->lost);
-        if (state->lost != NULL) {
-            self->lost = *state->lost;
-            /* the unknown fields are freed with the message */
-            self->lost.base.n_unknown_fields = 0;
-            self->lost.base.unknown_fields = NULL;
-        }
+        catalog_take_numbers(self, state);
         *ret_base = parts.log;
     }
     mem_free(nodes);

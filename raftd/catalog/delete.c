@@ -81,6 +81,16 @@ void catalog_free_names(struct catalog *self, struct catalog_stream *stream)
     (void) hash_remove(self->streams, span_of(stream->key));
 }
 
+void catalog_take_names(struct catalog *self, struct catalog_stream *stream)
+{
+    void *old = hash_put(self->streams, span_of(stream->key), stream);
+    INVARIANT(old == NULL);
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
+        old = hash_put(self->groups, span_of(group->key), group);
+        INVARIANT(old == NULL);
+    }
+}
+
 void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
                           const struct catalog_time *time)
 {
@@ -97,12 +107,7 @@ void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream
     if (stream->spec.numbers[SPEC_STREAM_QUEUE] != 0) { /* this tells logd that its end is void */
         stream->spec.numbers[SPEC_STREAM_EPOCHS_ABOVE]++;
     }
-    void *old = hash_put(self->streams, span_of(stream->key), stream);
-    INVARIANT(old == NULL);
-    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
-        old = hash_put(self->groups, span_of(group->key), group);
-        INVARIANT(old == NULL);
-    }
+    catalog_take_names(self, stream);
     catalog_tell(self,
                  &(struct catalog_change){.kind = CATALOG_STREAM_UNDELETED, .stream = stream});
 }

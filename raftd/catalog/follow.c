@@ -1,6 +1,5 @@
-/* catalog_follow: copies the catalogue of another node from its CatalogChanges, in the raftd of a
- * node that joined. on_change is called for each object, as after a command. Objects that are
- * missing in a snapshot are removed when the snapshot ends. */
+/* catalog_follow: replaces the catalogue's objects by a snapshot of another catalogue. on_change is
+ * called for each object, as after a command. Objects that the snapshot lacks are removed. */
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
@@ -22,40 +21,18 @@ void catalog_become_follower(struct catalog *self, const struct uuid *cluster, u
 static int follow_known_stream(struct catalog *self, struct catalog_stream *stream,
                                const Railgun__CatalogStream *message)
 {
-    uint64_t locked = 0;
-    const char *unknown;
-    struct spec spec;
-    struct catalog_placement *placement;
-    if (lock_read(SPEC_STREAM, message->locked, message->n_locked, &locked, &unknown) != 0 ||
-        catalog_placement_from(message, &placement) != 0) {
-        return ERR_BAD_FORMAT;
-    }
-    mem_free(stream->placement);
-    stream->placement = placement;
     bool was_deleted = stream->deleted_us != 0;
     bool is_deleted = message->deleted_us != 0;
-    stream->version = message->version;
-    stream->changed_at = message->changed_at;
-    stream->locked = locked;
-    stream->deleted_us = message->deleted_us;
-    stream->deleted_steady_us =
-        message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
-    buf_set(&stream->former_name,
-            span_of(message->former_name != NULL ? message->former_name : ""));
-    buf_set(&stream->origins, span_or_empty(message->origins));
-    spec_from_stream(message->spec, &spec);
-    spec_set_text(&spec, SPEC_STREAM_MIRROR_SECRET, message->mirror_secret);
-    catalog_restore_spec(&stream->spec, &spec);
+    bool is_name_taken = was_deleted && catalog_find_stream(self, span_of(stream->key)) != NULL;
+    if ((!is_deleted && is_name_taken) || catalog_stream_take(stream, message) != 0) {
+        return ERR_BAD_FORMAT;
+    }
     enum catalog_change_kind kind = CATALOG_STREAM_PUT;
     if (!was_deleted && is_deleted) {
         catalog_free_names(self, stream);
         kind = CATALOG_STREAM_DELETED;
     } else if (was_deleted && !is_deleted) {
-        (void) hash_put(self->streams, span_of(stream->key), stream); /* the name is free */
-        LIST_EACH (struct catalog_group, group, &stream->groups, link) {
-            /* the group's name is free, too */
-            (void) hash_put(self->groups, span_of(group->key), group);
-        }
+        catalog_take_names(self, stream);
         kind = CATALOG_STREAM_UNDELETED;
     }
     catalog_tell(self, &(struct catalog_change){.kind = kind, .stream = stream});
@@ -167,7 +144,7 @@ static int follow_exchange(struct catalog *self, struct span bytes)
     return error;
 }
 
-/* --- nodes: never removed one by one --- */
+/* --- nodes, users, mode and rosters --- */
 
 static int follow_nodes(struct catalog *self, struct span bytes)
 {
@@ -198,13 +175,13 @@ static int follow_mode(struct catalog *self, struct span bytes)
     return error;
 }
 
-/* --- changes --- */
-
 static int follow_roster(struct catalog *self, struct span bytes)
 {
     catalog_put_roster(self, bytes);
     return 0;
 }
+
+/* --- the snapshot --- */
 
 /* In the order of catalog_pack_all. */
 static int follow_objects(struct catalog *self, const struct catalog_changes_view *changes)
@@ -225,26 +202,6 @@ static int follow_objects(struct catalog *self, const struct catalog_changes_vie
         }
     }
     return error;
-}
-
-static void follow_deletions(struct catalog *self, struct catalog_changes_view *changes)
-{
-    void *object;
-    for (uint64_t id; view_next_number(&changes->groups_deleted, &id);) {
-        if ((object = hash64_get(self->groups_by_id, id)) != NULL) {
-            catalog_drop_group(self, object);
-        }
-    }
-    for (uint64_t log_group; view_next_number(&changes->streams_deleted, &log_group);) {
-        if ((object = hash64_get(self->streams_by_group, log_group)) != NULL) {
-            catalog_drop_stream(self, object);
-        }
-    }
-    VIEW_EACH (catalog_exchange, exchange, changes->exchanges_deleted) {
-        if ((object = catalog_exchange_of(self, exchange.namespace_, exchange.name)) != NULL) {
-            catalog_drop_exchange(self, object);
-        }
-    }
 }
 
 /* The snapshot is complete: remove what it did not name. */
@@ -268,36 +225,19 @@ static void follow_sweep(struct catalog *self)
     rosters_sweep(&self->rosters, self->snapshot, catalog_tell_roster, self);
 }
 
-int catalog_follow(struct catalog *self, struct span changes, bool *ret_is_snapshot)
+int catalog_follow(struct catalog *self, struct span snapshot)
 {
     INVARIANT(self->follows);
-
     struct catalog_changes_view given;
-    if (catalog_changes_view_read(changes, &given) != 0) {
+    if (catalog_changes_view_read(snapshot, &given) != 0) {
         return ERR_BAD_FORMAT;
     }
-    if (given.reset) {
-        self->snapshot++;
-        self->in_snapshot = true;
-        self->is_behind = false;
-    }
-    if (self->is_behind) {
-        return ERR_INCOMPLETE;
-    }
+    self->snapshot++;
     int error = follow_objects(self, &given);
     if (error != 0) {
-        self->is_behind = true;
         return error;
     }
-    follow_deletions(self, &given);
-    if (given.more) {
-        return ERR_INCOMPLETE;
-    }
-    *ret_is_snapshot = self->in_snapshot;
-    if (self->in_snapshot) {
-        follow_sweep(self);
-        self->in_snapshot = false;
-    }
+    follow_sweep(self);
     self->applied = given.revision;
     return 0;
 }

@@ -15,19 +15,7 @@
 #include "raftd/catalog/catalog.h"
 #include "raftd/spec/push.h"
 
-struct catalog_stream *catalog_stream_new(struct span namespace_, struct span name)
-{
-    struct catalog_stream *self = MEM_NEW(struct catalog_stream);
-    LOCAL_BUF(key);
-    name_join(&key, namespace_, name);
-    self->key = mem_strdup(buf_text(&key));
-    self->name = self->key + namespace_.size + 1;
-    list_init(&self->groups);
-    spec_init(&self->spec, SPEC_STREAM);
-    return self;
-}
-
-/* Returns the name in the new key. Both spans may point into the old one. */
+/* Set *key to "outer/name", and return the name in it. Both spans may point into the old key. */
 static const char *key_replace(char **key, struct span outer, struct span name)
 {
     LOCAL_BUF(joined);
@@ -35,6 +23,15 @@ static const char *key_replace(char **key, struct span outer, struct span name)
     mem_free(*key);
     *key = mem_strdup(buf_text(&joined));
     return *key + outer.size + 1;
+}
+
+struct catalog_stream *catalog_stream_new(struct span namespace_, struct span name)
+{
+    struct catalog_stream *self = MEM_NEW(struct catalog_stream);
+    self->name = key_replace(&self->key, namespace_, name);
+    list_init(&self->groups);
+    spec_init(&self->spec, SPEC_STREAM);
+    return self;
 }
 
 void catalog_stream_rename(struct catalog_stream *self, struct span name)
@@ -48,10 +45,7 @@ void catalog_stream_rename(struct catalog_stream *self, struct span name)
 struct catalog_group *catalog_group_new(struct catalog_stream *stream, struct span name)
 {
     struct catalog_group *self = MEM_NEW(struct catalog_group);
-    LOCAL_BUF(key);
-    name_join(&key, span_of(stream->key), name);
-    self->key = mem_strdup(buf_text(&key));
-    self->name = self->key + strlen(stream->key) + 1;
+    self->name = key_replace(&self->key, span_of(stream->key), name);
     self->stream = stream;
     spec_init(&self->spec, SPEC_GROUP);
     list_push_back(&stream->groups, &self->link);
@@ -62,10 +56,7 @@ struct catalog_group *catalog_group_new(struct catalog_stream *stream, struct sp
 struct catalog_exchange *catalog_exchange_new(struct span namespace_, struct span name)
 {
     struct catalog_exchange *self = MEM_NEW(struct catalog_exchange);
-    LOCAL_BUF(key);
-    name_join(&key, namespace_, name);
-    self->key = mem_strdup(buf_text(&key));
-    self->name = self->key + namespace_.size + 1;
+    self->name = key_replace(&self->key, namespace_, name);
     spec_init(&self->spec, SPEC_EXCHANGE);
     return self;
 }
@@ -194,8 +185,7 @@ int catalog_placement_from(const Railgun__CatalogStream *message,
                       placement.members) != 0) {
         return ERR_BAD_FORMAT;
     }
-    *ret_placement = MEM_NEW(struct catalog_placement);
-    **ret_placement = placement;
+    *ret_placement = mem_copy(&placement, sizeof(placement));
     return 0;
 }
 

@@ -270,8 +270,6 @@ int catalog_log_create(const struct journal_options *options, struct span hard)
 {
     struct journal *journal = NULL;
     int error = journal_open(options, NULL, NULL, &journal);
-    error = error != 0 ? error
-                       : journal_raise_version(journal, cluster_journal_version(CLUSTER_LEVEL_SIX));
     error = error != 0 ? error : catalog_log_write_hard(journal, hard);
     journal_close(&journal);
     return error;
@@ -412,11 +410,6 @@ int catalog_log_propose(struct catalog_log *self, struct span command, uint64_t 
     return error;
 }
 
-uint64_t catalog_log_position(const struct catalog_log *self)
-{
-    return journal_written_upto(self->journal);
-}
-
 struct journal *catalog_log_journal(const struct catalog_log *self)
 {
     return self->journal;
@@ -430,11 +423,6 @@ uint64_t catalog_log_applied_position(const struct catalog_log *self)
 int catalog_log_fd(const struct catalog_log *self)
 {
     return journal_fd(self->journal);
-}
-
-int catalog_log_raise_version(struct catalog_log *self, uint32_t version)
-{
-    return journal_raise_version(self->journal, version);
 }
 
 void catalog_log_poll(struct catalog_log *self)

@@ -73,10 +73,7 @@ struct journal *catalog_log_journal(const struct catalog_log *self);
 /* Where the last applied entry is in the journal; 0: none was applied since the replay. */
 uint64_t catalog_log_applied_position(const struct catalog_log *self);
 
-/* These call the functions of the journal with the same names. */
-uint64_t catalog_log_position(const struct catalog_log *self); /* journal_written_upto */
-int catalog_log_fd(const struct catalog_log *self);
-int catalog_log_raise_version(struct catalog_log *self, uint32_t version);
+int catalog_log_fd(const struct catalog_log *self); /* journal_fd */
 void catalog_log_poll(struct catalog_log *self);
 /* Handle what the calls of this turn have caused, and start writing. Call it at the end of each
  * turn. */

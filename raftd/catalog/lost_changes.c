@@ -22,7 +22,6 @@ int lost_changes_read(const struct catalog *own, struct span content, struct cat
     struct catalog_changes_view copy = catalog_changes_view(content);
     struct catalog_numbers_view next = catalog_numbers_view(store_copy_view(copy.store_copy).next);
     const struct cluster_set_back *loss = &own->mode.set_back;
-    bool is_snapshot;
     *ret_saved = NULL;
     if (next.log_group < loss->next_log_group ||
         (next.log_group == loss->next_log_group && copy.revision <= loss->revision)) {
@@ -36,7 +35,7 @@ int lost_changes_read(const struct catalog *own, struct span content, struct cat
     saved->lost.log_group = lost.log_group;
     saved->lost.group_id = lost.group_id;
     saved->saved_us = store_copy_view(copy.store_copy).saved_us;
-    int error = catalog_follow(saved, content, &is_snapshot);
+    int error = catalog_follow(saved, content);
     if (error != 0) {
         catalog_destroy(&saved);
     }

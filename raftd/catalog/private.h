@@ -29,9 +29,7 @@ struct catalog {
     struct users *users;
     struct rosters rosters;
     struct cluster_mode mode;
-    bool follows;      /* filled by catalog_follow, not by commands */
-    bool in_snapshot;  /* a snapshot is being received */
-    bool is_behind;    /* changes could not be read: a new snapshot is needed */
+    bool follows;      /* catalog_follow may replace its objects */
     uint64_t snapshot; /* number of the last snapshot */
     /* A command is being applied. Only then do deleted streams count towards limits: a forecast
      * leaves them out, because the leader ends them if a command needs their room. */
@@ -205,6 +203,11 @@ bool catalog_has_lost_group_id(const struct catalog *self, uint64_t group_id);
 /* Does nothing unless the catalogue has lost the group. Call catalog_tell_mode afterwards. */
 void catalog_enter_group(struct catalog *self, struct catalog_stream *stream,
                          const Railgun__CatalogGroup *message);
+/* Take the next log group and group ID, and the lost numbers. */
+void catalog_take_numbers(struct catalog *self, const Railgun__CatalogState *state);
+/* Take all that can change in a stream, except its name. Returns 0; or ERR_BAD_FORMAT, and then
+ * changes nothing. */
+int catalog_stream_take(struct catalog_stream *stream, const Railgun__CatalogStream *message);
 /* Take the version, settings, secrets and locks. */
 void catalog_group_take(struct catalog_group *group, const Railgun__CatalogGroup *message);
 /* Another stream that has this name in the namespace of `stream`, or NULL. */
@@ -221,5 +224,7 @@ void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream
 void catalog_give_name(struct catalog *self, struct catalog_stream *stream, struct span name);
 /* Free the name of a stream that is deleted, and the names of its groups. */
 void catalog_free_names(struct catalog *self, struct catalog_stream *stream);
+/* The opposite, for a stream that comes back. The names must be free. */
+void catalog_take_names(struct catalog *self, struct catalog_stream *stream);
 
 #endif

@@ -188,12 +188,6 @@ static int recovery_load_copy(struct recovery *self)
     return error;
 }
 
-static int recovery_load_mirror(struct recovery *self)
-{
-    int error = recovery_load_db(self);
-    return error != 0 ? error : recovery_load_copy(self);
-}
-
 /* --- the log --- */
 
 /* A node that only learns begins with a new log and a copy of the catalogue. It cannot use its old
@@ -388,14 +382,16 @@ static int recovery_begin_anew(struct recovery *self, const struct identity *ide
     return recovery_bootstrap(self);
 }
 
+/* Replay the log of this node of this cluster, if the directory's other files agree with that.
+ * `remedy` is logged if they do not. */
 static int recovery_continue(struct recovery *self, const struct identity *identity,
-                             const struct recovery_owner *owner)
+                             const struct recovery_owner *owner, const char *remedy)
 {
     LOCAL_BUF(problem);
     int error = identity_check(identity, &owner->cluster, owner->node, &problem);
     if (error != 0) {
         recovery_log_problem("the data directory contains files of two nodes", error, &problem,
-                             "restore the right one from a copy");
+                             remedy);
         return error;
     }
     if (catalog_revision(self->catalog) != 0 &&
@@ -437,7 +433,7 @@ static int recovery_join_parts(struct recovery *self, const struct identity *ide
     if (error == ERR_NOT_FOUND) {
         error = recovery_begin_anew(self, identity);
     } else if (error == 0) {
-        error = recovery_continue(self, identity, &owner);
+        error = recovery_continue(self, identity, &owner, "restore the right one from a copy");
     } else {
         log_error("the first entry of the log cannot be read", "error=%s remedy=\"%s\"",
                   err_name(error), "restore the data directory from a copy");
@@ -449,20 +445,10 @@ static int recovery_join_parts(struct recovery *self, const struct identity *ide
  * catalogue. Its log has only the entries after this copy, and is empty until the copy arrives. */
 static int recovery_follow(struct recovery *self, const struct identity *identity)
 {
-    const struct uuid *cluster = &self->joined->cluster;
-    uint64_t node = self->joined->self.node;
-    LOCAL_BUF(problem);
-    int error = identity_check(identity, cluster, node, &problem);
-    if (error != 0) {
-        recovery_log_problem("the data directory contains files of two nodes", error, &problem,
-                             "use an empty folder to join");
-    } else if (catalog_revision(self->catalog) != 0 &&
-               (!uuid_equal(catalog_cluster(self->catalog), cluster) ||
-                catalog_node(self->catalog) != node)) {
-        recovery_clear_mirror(self, "it belongs to another cluster or node");
-    }
-    error = error != 0 ? error : recovery_replay(self); /* a complete log has the identity, too */
-    catalog_become_follower(self->catalog, cluster, node);
+    const struct recovery_owner owner = {self->joined->cluster, self->joined->self.node};
+    int error = recovery_continue(self, identity, &owner, "use an empty folder to join");
+    /* Only after the replay: a complete log begins with a command that sets the identity. */
+    catalog_become_follower(self->catalog, &owner.cluster, owner.node);
     return error != 0 ? error : recovery_keep_identity(self, identity);
 }
 
@@ -515,7 +501,10 @@ int recovery_run(struct recovery *self)
         error = replace_finish(self->data_dir, &self->journal);
     }
     if (error == 0) {
-        error = recovery_load_mirror(self);
+        error = recovery_load_db(self);
+    }
+    if (error == 0) {
+        error = recovery_load_copy(self);
     }
     if (error == 0) {
         error = recovery_use_or_replace_log(self, &identity);

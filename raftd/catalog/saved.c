@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/mem.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"
@@ -18,52 +19,57 @@ void catalog_restore_spec(struct spec *to, struct spec *from)
     spec_fill(to);
 }
 
+int catalog_stream_take(struct catalog_stream *stream, const Railgun__CatalogStream *message)
+{
+    uint64_t locked = 0;
+    const char *unknown;
+    struct catalog_placement *placement;
+    if (lock_read(SPEC_STREAM, message->locked, message->n_locked, &locked, &unknown) != 0 ||
+        catalog_placement_from(message, &placement) != 0) {
+        return ERR_BAD_FORMAT;
+    }
+    mem_free(stream->placement);
+    stream->placement = placement;
+    stream->locked = locked;
+    stream->version = message->version;
+    stream->changed_at = message->changed_at;
+    stream->deleted_us = message->deleted_us;
+    stream->deleted_steady_us =
+        message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
+    buf_set(&stream->former_name, span_or_empty(message->former_name));
+    buf_set(&stream->origins, span_or_empty(message->origins));
+    stream->grows = message->grows;
+    stream->is_lowered = message->lowered;
+    struct spec spec;
+    spec_from_stream(message->spec, &spec);
+    spec_set_text(&spec, SPEC_STREAM_MIRROR_SECRET, message->mirror_secret);
+    catalog_restore_spec(&stream->spec, &spec);
+    return 0;
+}
+
 int catalog_restore_stream(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0 || self->follows);
 
     LOCAL_MESSAGE(Railgun__CatalogStream, message);
-    struct uuid id;
-    uint64_t locked = 0;
-    struct catalog_replicas founders;
-    struct catalog_placement *placement = NULL;
-    const char *unknown;
-    if (SCAN_UNPACK(bytes, railgun__catalog_stream, &message) != 0) {
-        return ERR_BAD_FORMAT;
-    }
-    if (message->namespace_ == NULL || ensure_name_problem(message->namespace_) != NULL ||
+    if (SCAN_UNPACK(bytes, railgun__catalog_stream, &message) != 0 ||
+        ensure_name_problem(message->namespace_) != NULL ||
         ensure_name_problem(message->name) != NULL || !message->has_log_group ||
-        !message->has_stream_id || uuid_from_bytes(bytes_of(message->stream_id), &id) != 0 ||
         hash64_get(self->streams_by_group, message->log_group) != NULL ||
-        lock_read(SPEC_STREAM, message->locked, message->n_locked, &locked, &unknown) != 0 ||
-        catalog_replicas_from(message->founders, message->n_founders, &founders) != 0 ||
         (message->deleted_us == 0 &&
-         catalog_stream_of(self, span_of(message->namespace_), span_of(message->name)) != NULL) ||
-        catalog_placement_from(message, &placement) != 0) {
+         catalog_stream_of(self, span_of(message->namespace_), span_of(message->name)) != NULL)) {
         return ERR_BAD_FORMAT;
     }
     struct catalog_stream *stream =
         catalog_stream_new(span_of(message->namespace_), span_of(message->name));
-    stream->id = id;
     stream->log_group = message->log_group;
-    stream->version = message->version;
     stream->created_us = message->created_us;
-    stream->changed_at = message->changed_at;
-    stream->deleted_us = message->deleted_us;
-    stream->deleted_steady_us =
-        message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
-    buf_set(&stream->former_name,
-            span_of(message->former_name != NULL ? message->former_name : ""));
-    buf_set(&stream->origins, span_or_empty(message->origins));
-    stream->locked = locked;
-    stream->founders = founders;
-    stream->grows = message->grows;
-    stream->is_lowered = message->lowered;
-    stream->placement = placement;
-    struct spec spec;
-    spec_from_stream(message->spec, &spec);
-    spec_set_text(&spec, SPEC_STREAM_MIRROR_SECRET, message->mirror_secret);
-    catalog_restore_spec(&stream->spec, &spec);
+    if (uuid_from_bytes(bytes_of(message->stream_id), &stream->id) != 0 ||
+        catalog_replicas_from(message->founders, message->n_founders, &stream->founders) != 0 ||
+        catalog_stream_take(stream, message) != 0) {
+        catalog_stream_destroy(&stream);
+        return ERR_BAD_FORMAT;
+    }
     catalog_add_stream(self, stream);
     return 0;
 }
@@ -130,6 +136,19 @@ int catalog_restore_exchange(struct catalog *self, struct span bytes)
     return 0;
 }
 
+void catalog_take_numbers(struct catalog *self, const Railgun__CatalogState *state)
+{
+    self->next_log_group = state->next_log_group;
+    self->next_group_id = state->next_group_id;
+    railgun__catalog_numbers__init(&self->lost);
+    if (state->lost != NULL) {
+        self->lost = *state->lost;
+        /* the unknown fields are freed with the message */
+        self->lost.base.n_unknown_fields = 0;
+        self->lost.base.unknown_fields = NULL;
+    }
+}
+
 int catalog_restore_state(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0);
@@ -156,14 +175,7 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
     }
     if (error == 0) {
         self->applied = message->applied_index;
-        self->next_log_group = message->next_log_group;
-        self->next_group_id = message->next_group_id;
-        if (message->lost != NULL) {
-            self->lost = *message->lost;
-            /* the unknown fields are freed with the message */
-            self->lost.base.n_unknown_fields = 0;
-            self->lost.base.unknown_fields = NULL;
-        }
+        catalog_take_numbers(self, message);
     }
     return error;
 }

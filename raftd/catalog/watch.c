@@ -222,9 +222,9 @@ static void watch_forget_oldest(struct watch *self)
     oldest->deletes = false;
 }
 
-/* Store the collected changes as the next revision. */
-static void watch_push(struct watch *self)
+void watch_seal(struct watch *self)
 {
+    INVARIANT(catalog_revision(self->catalog) == self->revision + 1);
     if (self->count == WATCH_HISTORY_MAX) {
         watch_forget_oldest(self);
     }
@@ -239,33 +239,14 @@ static void watch_push(struct watch *self)
     }
 }
 
-void watch_seal(struct watch *self)
+void watch_restart(struct watch *self)
 {
-    INVARIANT(catalog_revision(self->catalog) == self->revision + 1);
-
-    watch_push(self);
-}
-
-void watch_seal_followed(struct watch *self, bool is_snapshot)
-{
-    uint64_t reached = catalog_revision(self->catalog);
-    if (!is_snapshot && reached > self->revision && reached - self->revision < WATCH_HISTORY_MAX) {
-        /* Assign all changes to the last revision; the revisions before it stay empty. */
-        struct watch_change changes = self->gathering;
-        self->gathering = (struct watch_change){0};
-        while (self->revision + 1 < reached) {
-            watch_push(self);
-        }
-        self->gathering = changes;
-        watch_push(self);
-        return;
-    }
     while (self->count > 0) {
         watch_forget_oldest(self);
     }
     buf_release(&self->gathering.content);
     self->gathering.deletes = false;
-    self->revision = reached;
+    self->revision = catalog_revision(self->catalog);
     self->latest = NULL; /* outdated, but kept until all watchers have received it */
     LIST_EACH (struct watcher, watcher, &self->watchers, link) {
         watch_give_snapshot(self, watcher);

@@ -33,9 +33,8 @@ void watch_put(struct watch *self, const struct catalog_change *change);
 /* The command is applied: the changes since the last call belong to the catalogue's current
  * revision. */
 void watch_seal(struct watch *self);
-/* Like watch_seal, for changes by catalog_follow, which may belong to several revisions. After a
- * snapshot every watcher gets a snapshot, too. */
-void watch_seal_followed(struct watch *self, bool is_snapshot);
+/* The catalogue was replaced by a copy: forget all changes, and give every watcher a snapshot. */
+void watch_restart(struct watch *self);
 
 /* Add a watcher that knows everything up to `after_revision` (0: nothing). It replaces an earlier
  * watcher of this link. */

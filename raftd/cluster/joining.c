@@ -265,8 +265,7 @@ void joining_applied(struct joining *self, const struct catalog_outcome *outcome
 
 void joining_end(struct joining *self)
 {
-    while (!list_is_empty(&self->joins)) {
-        struct opening *join = LIST_ENTRY(self->joins.next, struct opening, link);
+    LIST_EACH (struct opening, join, &self->joins, link) {
         answer(self, join->asker, join->is_passed, ERR_NO_QUORUM, NULL);
         opening_end(join);
     }
@@ -466,8 +465,7 @@ bool joining_token(struct joining *self, uint64_t ticket, struct buf *out)
 static void on_end(void *ud)
 {
     struct joining *self = ud;
-    while (!list_is_empty(&self->asked)) {
-        struct opening *asked = LIST_ENTRY(self->asked.next, struct opening, link);
+    LIST_EACH (struct opening, asked, &self->asked, link) {
         bus_request_cancel(raftd_bus(self->raftd), asked->request);
         opening_end(asked);
     }

@@ -72,7 +72,7 @@ enum witness_verdict quorum_old_copy(const struct quorum *self)
 static uint64_t quorum_position(void *ud)
 {
     const struct quorum *self = ud;
-    return catalog_log_position(self->log);
+    return journal_written_upto(catalog_log_journal(self->log));
 }
 
 static void quorum_on_old(void *ud)

@@ -1,6 +1,5 @@
-/* follow: a node that joined has the same catalogue as the founder, and so has a third node that
- * follows the second one. A node may get changes one by one, several at once, or half a snapshot
- * before the session ends. */
+/* follow: a node that takes a copy of another catalogue has the same objects afterwards, whatever
+ * it had before, and its watchers get a snapshot. */
 #include "tests/lib/test.h"
 
 #include <string.h>
@@ -16,46 +15,21 @@
 #include "raftd/catalog/watch.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
-enum { NODES = 3, LIFE = 3000 };
+enum { LIFE = 3000 };
 
-/* Node 0 applies commands. Each other node follows the previous one. */
-struct node {
-    struct catalog *catalog;
-    struct watch *watch;
-    unsigned credit; /* events that can be sent to this node now */
-    bool needs_snapshot;
-};
-static struct node nodes[NODES];
-
-static struct bus_link *link_of(const struct node *node)
+static int count_snapshots(void *ud, struct bus_link *link, struct span changes)
 {
-    return (struct bus_link *) (uintptr_t) node; /* the test only uses the address */
-}
-
-static void on_change(void *ud, const struct catalog_change *change)
-{
-    struct node *node = (struct node *) ud;
-    if (node->watch != NULL) {
-        watch_put(node->watch, change);
-    }
-}
-
-static int send_changes(void *ud, struct bus_link *link, struct span changes)
-{
-    struct node *node = (struct node *) (void *) link;
-    bool is_snapshot = false;
-    (void) ud;
-    if (node->credit == 0) {
-        return ERR_AGAIN;
-    }
-    node->credit--;
-    int error = catalog_follow(node->catalog, changes, &is_snapshot);
-    ck_assert(error == 0 || error == ERR_INCOMPLETE);
-    node->needs_snapshot = error != 0;
-    if (error == 0) {
-        watch_seal_followed(node->watch, is_snapshot);
-    }
+    (void) link;
+    *(unsigned *) ud += catalog_changes_view(changes).reset;
     return 0;
+}
+
+static void take_copy(struct catalog *follower, const struct catalog *founder)
+{
+    LOCAL_BUF(copy);
+    struct span base;
+    catalog_write_copy(founder, span_of(""), &copy);
+    ck_assert_int_eq(catalog_take_copy(follower, buf_span(&copy), &base), 0);
 }
 
 /* Returns a hash of everything that daemons are sent. It does not depend on the order. */
@@ -94,87 +68,67 @@ static uint64_t digest(const struct catalog *catalog)
     return sum;
 }
 
-static void reconnect(unsigned i)
-{
-    watch_add(nodes[i - 1].watch, link_of(&nodes[i]),
-              nodes[i].needs_snapshot ? 0 : catalog_revision(nodes[i].catalog));
-}
-
-TEST_WITHIN(followers_have_the_catalogue_of_the_founder, 60)
+TEST_WITHIN(a_follower_has_the_catalogue_of_the_founder_after_each_copy, 60)
 {
     struct prng prng;
-    struct uuid cluster;
+    struct catalog *founder CLOSED_BY(catalog_destroy) = catalog_new(NULL, NULL);
+    struct catalog *follower CLOSED_BY(catalog_destroy) = catalog_new(NULL, NULL);
+    unsigned snapshots = 0;
+    struct watch *watch CLOSED_BY(watch_destroy) = watch_new(follower, count_snapshots, &snapshots);
+    watch_add(watch, (struct bus_link *) (void *) &prng, 0); /* only the address matters */
     prng_init(&prng, 5);
-    memset(cluster.bytes, 7, sizeof(cluster.bytes));
-    for (unsigned i = 0; i < NODES; i++) {
-        nodes[i].catalog = catalog_new(on_change, &nodes[i]);
-        if (i > 0) {
-            catalog_become_follower(nodes[i].catalog, &cluster, i + 1);
-        }
-        nodes[i].watch = watch_new(nodes[i].catalog, send_changes, NULL);
-    }
     for (uint64_t n = 1; n <= LIFE; n++) {
-        struct buf command = {0};
+        LOCAL_BUF(command);
         if (n > 1 && prng_below(&prng, 20) == 0) {
             command_node(&command, (uint32_t) (1 + prng_below(&prng, 5)), prng_below(&prng, 3) > 0);
         } else {
             command_random(&prng, n, &command);
         }
-        (void) apply(nodes[0].catalog, &command); /* some commands are refused, as expected */
-        watch_seal(nodes[0].watch);
-        buf_release(&command);
-        bool is_calm = prng_below(&prng, 50) == 0;
-        for (unsigned i = 1; i < NODES; i++) {
-            if (n == 1 || prng_below(&prng, 40) == 0) {
-                reconnect(i);
-            }
-            nodes[i].credit = is_calm ? UINT32_MAX : (unsigned) prng_below(&prng, 3);
-            watch_ready(nodes[i - 1].watch, link_of(&nodes[i]));
-            watch_flush(nodes[i - 1].watch);
+        (void) apply(founder, &command); /* some commands are refused, as expected */
+        if (prng_below(&prng, 20) == 0) {
+            snapshots = 0;
+            take_copy(follower, founder);
+            watch_restart(watch);
+            watch_flush(watch);
+            ck_assert_uint_eq(catalog_revision(follower), n);
+            ck_assert_uint_eq(digest(follower), digest(founder));
+            ck_assert_uint_eq(snapshots, 1);
         }
-        for (unsigned i = 1; is_calm && i < NODES; i++) {
-            ck_assert_uint_eq(catalog_revision(nodes[i].catalog), n);
-            ck_assert_uint_eq(digest(nodes[i].catalog), digest(nodes[0].catalog));
-        }
-    }
-    for (unsigned i = 0; i < NODES; i++) {
-        watch_destroy(&nodes[i].watch);
-        catalog_destroy(&nodes[i].catalog);
     }
 }
 
-/* Send this revision to the follower, with one change of a group if `log_group` is not 0. */
-static int follow(struct catalog *catalog, uint64_t revision, bool reset, uint64_t log_group)
+TEST(a_copy_tells_a_follower_that_a_known_stream_is_to_grow)
 {
-    struct buf changes = {0};
-    struct buf group = {0};
-    bool is_snapshot = false;
-    pb_append_varint(&changes, CATALOG_CHANGES__REVISION, revision);
-    pb_append_varint(&changes, CATALOG_CHANGES__RESET, reset);
-    if (log_group != 0) {
-        pb_append_varint(&group, CATALOG_GROUP__LOG_GROUP, log_group);
-        pb_append_bytes(&changes, CATALOG_CHANGES__GROUPS, buf_span(&group));
-    }
-    int error = catalog_follow(catalog, buf_span(&changes), &is_snapshot);
-    buf_release(&group);
-    buf_release(&changes);
-    return error;
+    LOCAL_BUF(command);
+    struct catalog *founder CLOSED_BY(catalog_destroy) = catalog_bootstrapped();
+    struct catalog *follower CLOSED_BY(catalog_destroy) = catalog_new(NULL, NULL);
+    command_level(&command, CLUSTER_LEVEL_SIX);
+    ck_assert_int_eq(apply_and_reset(founder, &command), 0);
+    command_ensure_stream(&command, "a", 1, "", 1);
+    ck_assert_int_eq(apply_and_reset(founder, &command), 0);
+    put_disk(founder, 1, 1);
+    put_disk(founder, 2, 2);
+    take_copy(follower, founder);
+    size_t move = pb_begin(&command, CATALOG_COMMAND__REPLICAS);
+    pb_append_varint(&command, CATALOG_REPLICAS__LOG_GROUP, CATALOG_LOG_GROUP_FIRST);
+    pb_append_varint(&command, CATALOG_REPLICAS__NODES, 2);
+    pb_end(&command, move);
+    ck_assert_int_eq(apply(founder, &command), 0);
+    take_copy(follower, founder);
+    ck_assert_uint_eq(catalog_stream_replicas_due(find_stream(follower, "a")), 3);
 }
 
-TEST(after_changes_that_cannot_be_read_only_a_snapshot_counts)
+TEST(a_snapshot_that_cannot_be_read_does_not_move_the_revision)
 {
-    struct uuid cluster = {.bytes = {7}};
-    struct catalog *catalog = catalog_new(NULL, NULL);
-    catalog_become_follower(catalog, &cluster, 2);
-    ck_assert_int_eq(follow(catalog, 5, true, 0), 0);
-    /* a group of an unknown stream */
-    ck_assert_int_eq(follow(catalog, 6, false, 999), ERR_BAD_FORMAT);
-    ck_assert_int_eq(follow(catalog, 7, false, 0), ERR_INCOMPLETE);
-    ck_assert_uint_eq(catalog_revision(catalog), 5);
-    ck_assert_int_eq(follow(catalog, 7, true, 0), 0);
-    ck_assert_int_eq(follow(catalog, 8, false, 0), 0);
-    ck_assert_uint_eq(catalog_revision(catalog), 8);
-    catalog_destroy(&catalog);
+    LOCAL_BUF(snapshot);
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = catalog_new(NULL, NULL);
+    catalog_become_follower(catalog, &(struct uuid){.bytes = {7}}, 2);
+    pb_append_varint(&snapshot, CATALOG_CHANGES__REVISION, 6);
+    size_t group = pb_begin(&snapshot, CATALOG_CHANGES__GROUPS);
+    pb_append_varint(&snapshot, CATALOG_GROUP__LOG_GROUP, 999); /* of an unknown stream */
+    pb_end(&snapshot, group);
+    ck_assert_int_eq(catalog_follow(catalog, buf_span(&snapshot)), ERR_BAD_FORMAT);
+    ck_assert_uint_eq(catalog_revision(catalog), 0);
 }
 
 static void forbid_removal(void *ud, const struct catalog_change *change)
@@ -209,10 +163,7 @@ TEST(a_copy_in_which_streams_have_swapped_their_names_removes_nothing)
         ck_assert_int_eq(apply_and_reset(leader, &command), 0);
     }
     for (unsigned round = 0; round < 2; round++) {
-        LOCAL_BUF(copy);
-        struct span base;
-        catalog_write_copy(leader, span_of(""), &copy);
-        ck_assert_int_eq(catalog_take_copy(behind, buf_span(&copy), &base), 0);
+        take_copy(behind, leader);
         ck_assert_uint_eq(digest(behind), digest(leader));
         ck_assert_uint_eq(find_group(behind, "a", "g")->stream->id.bytes[0], round + 1);
         for (unsigned i = 0; i < 2; i++) {
