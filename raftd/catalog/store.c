@@ -19,9 +19,9 @@ enum catalog_store_table {
     STORE_STREAMS,   /* key -> CatalogStream */
     STORE_GROUPS,    /* key -> CatalogGroup */
     STORE_EXCHANGES, /* key -> CatalogExchange */
-    /* "/roster/KEY" -> CatalogRoster, and "/users/N" -> CatalogChanges: the first row has all users,
-     * the others have later changes. The file keeps its old name "endpoints", or an upgrade would
-     * have to rebuild the database. */
+    /* "/roster/KEY" -> CatalogRoster, and "/users/N" -> CatalogChanges: the first row has all
+     * users, the others have later changes. The file keeps its old name "endpoints", or an upgrade
+     * would have to rebuild the database. */
     STORE_OTHERS,
     STORE_STATE, /* "state" -> CatalogState, with the applied index */
     STORE_TABLE_COUNT

@@ -1,6 +1,6 @@
-/* plan: the part of a decision that keeps records safe. It replaces lost replicas, empties the nodes
- * that leave, and spreads each stream's replicas over machines and zones. balance.c then evens out
- * the load.
+/* plan: the part of a decision that keeps records safe. It replaces lost replicas, empties the
+ * nodes that leave, and spreads each stream's replicas over machines and zones. balance.c then
+ * evens out the load.
  *
  * plan_decide works in three steps:
  * 1. job_of finds at most one *job* for each stream: a task, and the replica that has to leave.

@@ -54,8 +54,8 @@ static const struct catalog_stream *create(struct catalog *catalog, const char *
     return find_stream(catalog, name);
 }
 
-/* Make a Kafka share group, and give it a dead-letter stream. An amendment sets the field `gateway`,
- * because an Ensure cannot do that at every level. */
+/* Make a Kafka share group, and give it a dead-letter stream. An amendment sets the field
+ * `gateway`, because an Ensure cannot do that at every level. */
 static int ensure_dead_letters(struct catalog *catalog, const char *stream, const char *dead,
                                const char *topic)
 {
