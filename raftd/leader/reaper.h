@@ -18,7 +18,7 @@ void reaper_expect(struct reaper *self, uint64_t grace_ms);
 
 /* Only the leader ends grace periods, and only if it knows all changes. */
 bool reaper_may_end_streams(struct raftd *raftd);
-/* Propose to end the grace periods of these streams. Returns for how many the log has taken that. */
+/* Propose to end the grace periods of these streams. Returns how many of them were proposed. */
 size_t reaper_end_now(struct raftd *raftd, uint64_t *log_groups, size_t count);
 
 #endif
