@@ -1,6 +1,5 @@
 /* outdated: deals with a copy that stands in the way of a new stream of the source. Must never
  * delete what the source has lost by accident. */
-#include "common/base/err.h"
 #include "common/gateways/jet_config.h"
 #include "common/run/log.h"
 #include "copier/copy.h"

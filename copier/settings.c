@@ -3,7 +3,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/wire/mirror.h"
 #include "copier/copy.h"

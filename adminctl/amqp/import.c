@@ -5,7 +5,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/base/str.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"

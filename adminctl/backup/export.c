@@ -221,9 +221,8 @@ static int stream_export(struct ctl *ctl)
  * 0, or an exit code after printing the error. */
 static int count_records(struct ctl *ctl, const char *stream, uint64_t *total, bool *may_repeat)
 {
-    char what[320];
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    (void) snprintf(what, sizeof(what), "import to stream '%.255s'", stream);
+    const char *what = STR_FORMAT(320, "import to stream '%.255s'", stream);
     int result = ask_describe(ctl, stream, NULL, what, &answer);
     if (result != 0) {
         return result;

@@ -2,13 +2,13 @@
 #include "adminctl/backup/rebuild.h"
 
 #include <poll.h>
-#include <stdio.h>
 
 #include "common/base/causes.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hint.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -26,9 +26,6 @@
 
 enum { RETRY_MS = 60000, PAUSE_MS = 50, REPLICAS_USUAL = 3, STATE_PART_BYTES = 128 << 10 };
 
-static int send_fields(struct ctl *ctl, const char *stream, const struct uuid *id,
-                       struct span fields, uint64_t base, struct restore_ok_view *ret_answer);
-
 static bool has_omitted;
 
 bool rebuild_has_omitted(void)
@@ -43,8 +40,7 @@ bool rebuild_has_omitted(void)
 static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
                   Railgun__EnsureOk **ret_answer)
 {
-    char what[320];
-    (void) snprintf(what, sizeof(what), "restore stream '%.255s'", stream);
+    const char *what = STR_FORMAT(320, "restore stream '%.255s'", stream);
     request->name = borrowed(stream);
     request->has_kind = request->has_version = request->has_mode = true;
     if (request->stream == NULL ||
@@ -273,6 +269,45 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
     return error;
 }
 
+/* Returns 0 or an rg_err. */
+static int ask_restore(struct ctl *ctl, const struct buf *request,
+                       struct restore_ok_view *ret_answer)
+{
+    uint32_t field = 0;
+    void *answer = NULL;
+    size_t size = 0;
+    int error = rg_raw_request(ctl->client, FRAME__RESTORE, request->data, request->size, &field,
+                               &answer, &size);
+    if (error == 0) {
+        *ret_answer = restore_ok_view(span_make(answer, size));
+    }
+    rg_free(answer);
+    return error;
+}
+
+static int send_fields(struct ctl *ctl, const char *stream, const struct uuid *id,
+                       struct span fields, uint64_t base, struct restore_ok_view *ret_answer)
+{
+    LOCAL_BUF(request);
+    uint64_t until_ms = ctl_now_ms() + RETRY_MS;
+    if (message_is_stopped()) {
+        return ctl_refuse(ERR_IO, "stopped. To continue, repeat the command");
+    }
+    VIEW_WRITE(&request, restore, WITH(stream, span_of(stream)), WITH(stream_id, uuid_span(id)),
+               WITH(base_offset, base));
+    buf_append(&request, fields);
+    int error = ask_restore(ctl, &request, ret_answer);
+    while (error < 0 && (error == RG_ERR_TIMEOUT || rg_error_is_retryable(error)) &&
+           !message_is_stopped() && ctl_now_ms() < until_ms) {
+        (void) poll(NULL, 0, PAUSE_MS);
+        error = ask_restore(ctl, &request, ret_answer);
+    }
+    return error == 0 ? 0
+                      : CTL_FAIL_CALL(ctl, error,
+                                      "cannot restore stream '%s'; to continue, repeat the command",
+                                      stream);
+}
+
 /* The state replaces the group's position, note and pause. */
 static int send_dead_list(struct ctl *ctl, const char *stream, const struct backup *backup,
                           const struct backup_group *group)
@@ -342,45 +377,6 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *back
 }
 
 /* --- its records --- */
-
-/* Returns 0 or an rg_err. */
-static int ask_restore(struct ctl *ctl, const struct buf *request,
-                       struct restore_ok_view *ret_answer)
-{
-    uint32_t field = 0;
-    void *answer = NULL;
-    size_t size = 0;
-    int error = rg_raw_request(ctl->client, FRAME__RESTORE, request->data, request->size, &field,
-                               &answer, &size);
-    if (error == 0) {
-        *ret_answer = restore_ok_view(span_make(answer, size));
-    }
-    rg_free(answer);
-    return error;
-}
-
-static int send_fields(struct ctl *ctl, const char *stream, const struct uuid *id,
-                       struct span fields, uint64_t base, struct restore_ok_view *ret_answer)
-{
-    LOCAL_BUF(request);
-    uint64_t until_ms = ctl_now_ms() + RETRY_MS;
-    if (message_is_stopped()) {
-        return ctl_refuse(ERR_IO, "stopped. To continue, repeat the command");
-    }
-    VIEW_WRITE(&request, restore, WITH(stream, span_of(stream)), WITH(stream_id, uuid_span(id)),
-               WITH(base_offset, base));
-    buf_append(&request, fields);
-    int error = ask_restore(ctl, &request, ret_answer);
-    while (error < 0 && (error == RG_ERR_TIMEOUT || rg_error_is_retryable(error)) &&
-           !message_is_stopped() && ctl_now_ms() < until_ms) {
-        (void) poll(NULL, 0, PAUSE_MS);
-        error = ask_restore(ctl, &request, ret_answer);
-    }
-    return error == 0 ? 0
-                      : CTL_FAIL_CALL(ctl, error,
-                                      "cannot restore stream '%s'; to continue, repeat the command",
-                                      stream);
-}
 
 int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, struct span fields,
                  uint64_t *next)

@@ -11,6 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/wire/client_address.h"
 
 #include "adminctl/base/context.h"
@@ -78,14 +79,13 @@ static int check_same_cluster(struct ctl *ctl, const Railgun__AccessOk *before)
 static int connect_socket(struct ctl *ctl, const Railgun__AccessOk *node)
 {
     const char *path = node->local_socket;
-    char server[PATH_MAX + 8];
     if (access(path, R_OK | W_OK) < 0) {
         return ctl->is_quiet ? CTL_DENIED
                              : ctl_fail_with(ERR_DENIED, strerror(errno),
                                              "run it as the user of the node, or with sudo",
                                              "cannot open %s", path);
     }
-    (void) snprintf(server, sizeof(server), "unix:%s", path);
+    const char *server = STR_FORMAT(PATH_MAX + 8, "unix:%s", path);
     rg_close(&ctl->client);
     const char *given = ctl->namespace_;
     ctl->namespace_ = context_namespace(ctl);

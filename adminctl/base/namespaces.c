@@ -189,11 +189,6 @@ static void visit_namespace(struct visiting *self, struct ctl *ctl, const char *
     namespaces_leave(ctl, &self->inside);
 }
 
-static void add_name(struct buf *names, const char *name)
-{
-    buf_printf(names, "%s%s", names->size != 0 ? ", " : "", name);
-}
-
 /* Visit the namespaces that are wanted, and name those that are left out. */
 static void visit_listed(struct visiting *self, struct ctl *ctl, const struct namespaces *all)
 {
@@ -205,7 +200,7 @@ static void visit_listed(struct visiting *self, struct ctl *ctl, const struct na
         if (item->streams != 0 && is_wanted && self->failures < FAILURES_MAX) {
             visit_namespace(self, ctl, item->name);
         } else if (item->streams != 0) {
-            add_name(is_wanted ? &given_up : &unwanted, item->name);
+            words_add(is_wanted ? &given_up : &unwanted, item->name);
         }
         if (is_wanted && item->hides_streams) {
             int code = ctl_refuse(ERR_DENIED,

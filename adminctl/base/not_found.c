@@ -14,7 +14,6 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/context.h"
-#include "adminctl/base/request.h"
 #include "adminctl/base/things.h"
 
 enum { SEARCH_MS = 3000, SEARCHES_MAX = 10, NAMESPACES_MAX = 100, NODES_TEXT_MAX = 60 };

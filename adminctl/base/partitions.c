@@ -9,7 +9,6 @@
 #include "common/base/str.h"
 #include "common/gateways/kafka_partitioner.h"
 #include "common/gateways/kafka_topic.h"
-#include "common/show/words.h"
 
 #include "adminctl/base/held_errors.h"
 #include "adminctl/base/namespaces.h"

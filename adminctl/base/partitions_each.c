@@ -2,7 +2,6 @@
  * return 0 if a partition has failed or was not tried. */
 #include <inttypes.h>
 
-#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/show/output_merge.h"
 #include "common/base/str.h"

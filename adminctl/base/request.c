@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
+#include "common/base/str.h"
 #include "common/show/items.h"
 
 #include "adminctl/base/listing.h"
@@ -136,13 +137,12 @@ int ask_describe(struct ctl *ctl, const char *name, const char *group, const cha
 
 int ask_delete(struct ctl *ctl, const char *name, const char *group)
 {
-    char what[320];
     Railgun__Delete request = {
         MESSAGE(delete),
         WITH(kind, group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_EXCHANGE),
         .name = borrowed(name), .group = borrowed(group)};
-    (void) snprintf(what, sizeof(what), "delete %s '%.255s'", group != NULL ? "group" : "exchange",
-                    group != NULL ? group : name);
+    const char *what = STR_FORMAT(320, "delete %s '%.255s'", group != NULL ? "group" : "exchange",
+                                  group != NULL ? group : name);
     return ASK(ctl, &request, what, NULL);
 }
 

@@ -217,8 +217,7 @@ static void put_unavailable(struct output *out, const char *subject,
 
 static Railgun__Cluster request_about(Railgun__Cluster__Op op, uint64_t node)
 {
-    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, op), WITH(node, (uint32_t) node)};
-    return request;
+    return (Railgun__Cluster){MESSAGE(cluster), WITH(op, op), WITH(node, (uint32_t) node)};
 }
 
 static int ask_to_drain(struct ctl *ctl, uint64_t node, bool until_start, bool is_forced,

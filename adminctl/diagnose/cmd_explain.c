@@ -1,6 +1,5 @@
 /* explain: prints one entry of the error list, or all, or a reason of the health. Needs no server. */
 #include <ctype.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"
@@ -43,11 +42,10 @@ static void put(struct output *out, const struct err_info *info)
 /* Returns NULL if no name is similar. */
 static const char *nearest_name(const char *typed)
 {
-    char name[32];
+    char *name = STR_FORMAT(32, "%s", typed);
     size_t count = 0;
     const struct err_info *list = err_list(&count);
     struct suggest suggest;
-    (void) snprintf(name, sizeof(name), "%s", typed);
     for (char *at = name; *at != 0; at++) {
         *at = (char) toupper((unsigned char) *at);
     }

@@ -5,8 +5,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/str.h"
-
 #include "adminctl/base/health.h"
 #include "adminctl/base/node_conf.h"
 

@@ -197,9 +197,8 @@ static int on_frame(void *ud, const struct journal_entry *entry, uint64_t positi
 
 static int open_journal(const struct fsck *self, const struct journal_visitor *visitor)
 {
-    char path[FILE_PATH_MAX];
     struct journal *journal = NULL;
-    (void) snprintf(path, sizeof(path), "%s/journal", self->dir);
+    const char *path = STR_FORMAT(FILE_PATH_MAX, "%s/journal", self->dir);
     const struct journal_options options = {.dir = path, .read_only = true};
     int error = journal_open(&options, visitor, NULL, &journal);
     journal_close(&journal);
@@ -254,8 +253,8 @@ static void check_database(int dir_fd, const char *dir, fsck_file_fn *found, fsc
         return; /* it is built again */
     }
     for (size_t i = 0; i < names.count; i++) {
-        char path[NODE_PATH_MAX + FSCK_NAME_MAX];
-        (void) snprintf(path, sizeof(path), "%s/db/%s", dir, names.items[i]);
+        const char *path =
+            STR_FORMAT(NODE_PATH_MAX + FSCK_NAME_MAX, "%s/db/%s", dir, names.items[i]);
         int error = strncmp(names.items[i], "__db", 4) != 0 ? bdb_check_file(path) : 0;
         if (error == ERR_INCOMPLETE) {
             harmless(ud, path + strlen(dir) + 1, "its last pages are missing, as after a crash",

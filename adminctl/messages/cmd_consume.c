@@ -6,7 +6,6 @@
 #include "common/base/buf.h"
 #include "common/base/hint.h"
 #include "common/base/minmax.h"
-#include "common/base/str.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/partitions.h"

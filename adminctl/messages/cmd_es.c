@@ -1,11 +1,11 @@
 /* es: publishes ephemeral messages and subscribes to them. Exchanges are in exchange.c. */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
@@ -36,10 +36,9 @@ struct pub {
 /* A message without a receipt is dropped in silence if it is denied, and rights can change. */
 static bool is_denied(struct pub *self)
 {
-    char resource[320];
     /* the empty topic has no pattern of its own */
-    (void) snprintf(resource, sizeof(resource), "topic:%s",
-                    self->message.topic[0] != '\0' ? self->message.topic : "#");
+    const char *resource =
+        STR_FORMAT(320, "topic:%s", self->message.topic[0] != '\0' ? self->message.topic : "#");
     self->asked_ms = ctl_now_ms();
     return access_is_denied(self->ctl, "pub", resource);
 }

@@ -8,7 +8,6 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/position.h"
-#include "adminctl/base/request.h"
 #include "adminctl/messages/reading.h"
 #include "adminctl/records/format.h"
 #include "adminctl/spec/stored.h"

@@ -110,8 +110,6 @@ static void child_exec(const struct child *self, const struct child_place *place
     char config[NODE_PATH_MAX];
     char path[NODE_PATH_MAX];
     char part[64];
-    char instance[16];
-    char set[CHILD_SETTING_SIZE];
     char notify[128];
     sigset_t none;
 
@@ -140,13 +138,13 @@ static void child_exec(const struct child *self, const struct child_place *place
     (void) unsetenv("WATCHDOG_PID");
     (void) snprintf(part, sizeof(part), "%d", self->has_watchdog ? CHILD_ROUND_MS * 1000 : 0);
     (void) setenv("WATCHDOG_USEC", part, 1);
-    (void) snprintf(instance, sizeof(instance), "%u", self->instance);
+    const char *instance = STR_FORMAT(16, "%u", self->instance);
     /* a setting has at least two bytes, and becomes two arguments */
     const char *arguments[CHILD_SETTING_SIZE + 10] = {program, "--config", config, "--instance",
                                                       instance};
     size_t count = 5;
     char *rest = NULL;
-    (void) snprintf(set, sizeof(set), "%s", or_empty(setting));
+    char *set = STR_FORMAT(CHILD_SETTING_SIZE, "%s", or_empty(setting));
     for (char *one = strtok_r(set, " ", &rest); one != NULL; one = strtok_r(NULL, " ", &rest)) {
         arguments[count++] = "--set";
         arguments[count++] = one;

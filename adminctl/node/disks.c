@@ -11,7 +11,6 @@
 #include <grp.h>
 #include <mntent.h>
 #include <pwd.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -6,7 +6,6 @@
 
 #include "common/show/record_json.h"
 #include "common/base/invariant.h"
-#include "common/base/str.h"
 #include "common/gateways/amqp_text.h"
 
 static const char *check(const char *format, const char *directives, const char *problem)

@@ -6,8 +6,6 @@
 #include "common/base/minmax.h"
 #include "common/base/search.h"
 
-#include "adminctl/base/request.h"
-
 /* The last entry of a group counts. All its entries are in one report. */
 static void take_report(struct replica_groups *self, const Railgun__ReplicaReport *report)
 {

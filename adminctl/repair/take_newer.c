@@ -6,9 +6,8 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/base/name.h"
+#include "common/base/str.h"
 #include "common/wire/log.view.h"
 #include "common/wire/rewind.h"
 

@@ -2,9 +2,9 @@
 #include "adminctl/spec/ensure.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 
 #include "adminctl/base/request.h"
 
@@ -110,7 +110,6 @@ int ensure_explain(struct ctl *ctl, const struct ensure_object *object, int erro
 
 int ensure_ask(struct ctl *ctl, const struct ensure_object *object, const Railgun__Ensure *request)
 {
-    char what[320];
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     int result = ctl_connect(ctl);
@@ -119,7 +118,7 @@ int ensure_ask(struct ctl *ctl, const struct ensure_object *object, const Railgu
     }
     int error = ASK_QUIETLY(ctl, request, &answer, &refusal);
     if (error != 0) {
-        (void) snprintf(what, sizeof(what), "ensure %s '%.255s'", object->kind, object->name);
+        const char *what = STR_FORMAT(320, "ensure %s '%.255s'", object->kind, object->name);
         return ensure_explain(ctl, object, error, refusal, what, true);
     }
     return ensure_show(ctl, object, answer, request->mode == RAILGUN__ENSURE__MODE__MODE_WARN);

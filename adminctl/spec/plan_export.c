@@ -9,7 +9,6 @@
 #include "common/base/str.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
-#include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/cut_url.h"
 #include "common/wire/mirror.h"

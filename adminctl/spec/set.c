@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/str.h"
 #include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -64,14 +63,12 @@ static int set_show(struct ctl *ctl, const struct ensure_object *object,
 static int set_try(struct ctl *ctl, Railgun__Ensure *request, Railgun__Ensure__Mode mode,
                    Railgun__EnsureOk **ret_answer, Railgun__Error **ret_refusal)
 {
-    Railgun__EnsureOk *answer = NULL;
     request->mode = mode;
-    int error = ASK_QUIETLY(ctl, request, &answer, ret_refusal);
-    if (error == 0 && answer->result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
-        SCAN_FREE(&answer);
+    int error = ASK_QUIETLY(ctl, request, ret_answer, ret_refusal);
+    if (error == 0 && (*ret_answer)->result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
+        SCAN_FREE(ret_answer);
         return ERR_VERSION_CONFLICT;
     }
-    *ret_answer = answer;
     return error;
 }
 
@@ -95,18 +92,17 @@ static int set_once(struct ctl *ctl, Railgun__Ensure *request, Railgun__EnsureOk
 /* The request is complete except for version and mode: set them, send it, and print the result. */
 static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group, const char *what)
 {
-    int result = 0;
     const struct ensure_object object = {group != NULL ? "group" : "stream",
                                          group != NULL ? request->name : NULL,
                                          group != NULL ? group : request->name,
                                          ctl->partitions->is_whole ? ctl->partitions->count : 0};
-    for (unsigned tries = 1; result == 0; tries++) {
+    for (unsigned tries = 1;; tries++) {
         uint64_t version = 0;
         LOCAL_MESSAGE(Railgun__EnsureOk, answer);
         LOCAL_MESSAGE(Railgun__Error, refusal);
-        result = version_read(ctl, request, group, what, &version);
+        int result = version_read(ctl, request, group, what, &version);
         if (result != 0) {
-            break;
+            return result;
         }
         request->has_version = true;
         request->version = version + 1;
@@ -121,7 +117,6 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
         return error != 0 ? ensure_explain(ctl, &object, error, refusal, what, false)
                           : set_show(ctl, &object, answer);
     }
-    return result;
 }
 
 /* Fill in the fields from the arguments. Returns 0 or an exit code. */

@@ -5,7 +5,6 @@
 
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/partitions.h"
-#include "adminctl/base/request.h"
 
 struct growth {
     struct ctl *ctl;

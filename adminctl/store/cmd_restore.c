@@ -12,7 +12,6 @@
 #include "common/base/hash.h"
 #include "common/base/hint.h"
 #include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/chunk/recents.h"
 #include "common/chunk/relatives.h"

@@ -11,7 +11,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 
-#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 
 struct search {

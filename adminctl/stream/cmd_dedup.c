@@ -73,10 +73,6 @@ static int dedup_forget(struct ctl *ctl)
 {
     struct rg_dedup_info info;
     const char *stream = ctl->arguments[0];
-    int result = ctl_connect(ctl);
-    if (result != 0) {
-        return result;
-    }
     int error = rg_dedup_forget(
         ctl->client, CURRENT_ADDRESS(ctl),
         (struct rg_bytes){given_id, given_id != NULL ? strlen(given_id) : 0}, &info);
@@ -104,6 +100,7 @@ const struct command dedup_commands[] = {
      OPTIONS(dedup_forget_specs),
      PARTITIONS(.sums = "forgotten ids hot cold memory_bytes shrunk",
                 .question = "Forget these IDs in", .is_brief = true, .check = check_forget),
+     .connect = ctl_connect,
      .run = dedup_forget},
     {0},
 };

@@ -1,6 +1,5 @@
 /* dlq: the dead letters of a group: show, replay, drop. ls is in dlq_list.c. */
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"

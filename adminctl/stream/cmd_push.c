@@ -97,7 +97,7 @@ static int headers_get(const char *path, struct buf *out)
 /* `version` UINT64_MAX: not given. */
 static Railgun__Ensure request_of(const struct ctl *ctl, Railgun__GroupSpec *spec, uint64_t version)
 {
-    Railgun__Ensure request = {
+    return (Railgun__Ensure){
         MESSAGE(ensure),
         WITH(kind, RAILGUN__KIND__KIND_GROUP),
         .name = borrowed(ctl->arguments[0]),
@@ -106,7 +106,6 @@ static Railgun__Ensure request_of(const struct ctl *ctl, Railgun__GroupSpec *spe
         .version = version,
         .group_spec = spec,
     };
-    return request;
 }
 
 /* The server compares secrets. So "unchanged" means that this very one is stored: the library has
@@ -151,10 +150,9 @@ static int ensure_send(struct ctl *ctl, Railgun__Ensure *request, const char *se
 static void raise_version_of_copy(struct ctl *ctl, Railgun__Ensure *request)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, stored);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
     Railgun__Describe ask = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_GROUP),
                              .name = request->name, .group = request->group};
-    if (ASK_QUIETLY(ctl, &ask, &stored, &refusal) == 0 && stored->group != NULL &&
+    if (ASK_QUIETLY(ctl, &ask, &stored, NULL) == 0 && stored->group != NULL &&
         stored->group->spec != NULL && stored->group->spec->copied) {
         request->has_version = true;
         request->version = stored->group->version + 1;

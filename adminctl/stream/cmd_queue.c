@@ -1,5 +1,4 @@
 /* queue: the list of AMQP's queues. All else is done to them as to other streams. */
-#include "common/base/str.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_show.h"
 

@@ -5,12 +5,12 @@
 #include <poll.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/gateways/kafka_definitions.h"
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_topic.h"
 
 #include "adminctl/base/partitions.h"
-#include "adminctl/base/request.h"
 #include "adminctl/spec/stored.h"
 
 enum {

@@ -134,11 +134,7 @@ static int stream_remove(struct ctl *ctl)
                              .before = given_before != UINT64_MAX ? given_before : 0,
                              .keep = given_keep != UINT64_MAX ? given_keep : 0};
     uint64_t removed = 0;
-    int result = ctl_connect(ctl);
-    if (result != 0) {
-        return result;
-    }
-    result = rg_stream_remove(ctl->client, CURRENT_ADDRESS(ctl), &what, &removed);
+    int result = rg_stream_remove(ctl->client, CURRENT_ADDRESS(ctl), &what, &removed);
     if (result < 0) {
         if (removed != 0) {
             ctl_note("%" PRIu64 " records were removed before the error", removed);
@@ -173,6 +169,7 @@ const struct command purge_commands[] = {
      OPTIONS(stream_remove_specs),
      PARTITIONS(.sums = "removed", .offsets = "offsets before",
                 .question = "Remove these records from", .is_brief = true, .check = check_remove),
+     .connect = ctl_connect,
      .run = stream_remove},
     {0},
 };

@@ -1,8 +1,6 @@
 /* summary_group: `group info`. The short form must never hide that messages were lost. */
 #include "adminctl/stream/summary.h"
 
-#include <inttypes.h>
-
 #include "common/base/str.h"
 #include "common/show/changed.h"
 #include "common/show/info.h"

@@ -4,8 +4,6 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
-#include "adminctl/base/request.h"
-
 static void on_stream(void *ud, uint32_t partition, const Railgun__ListItem *item)
 {
     struct topic_stream stream = {

@@ -9,7 +9,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "client/base/client.h"
 #include "client/base/to_wire.h"
 #include "client/base/when.h"
 

@@ -12,7 +12,6 @@
 
 #include "client/consume/consume.h"
 #include "client/io/io.h"
-#include "client/publish/publish.h"
 
 enum {
     ASK_MS = 1000, /* time for one node, if it is near */

@@ -6,7 +6,6 @@
 #include "common/base/foreign_name.h"
 #include "common/base/json.h"
 #include "common/base/name.h"
-#include "common/base/str.h"
 #include "common/show/output_tree.h"
 
 bool original_of_group(struct span group, struct buf *name)

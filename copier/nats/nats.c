@@ -1,5 +1,4 @@
 /* nats: the copier for JetStream: its readers, and the states of streams. */
-#include "client/base/to_wire.h"
 #include "common/tls/system_trust.h"
 #include "copier/nats/private.h"
 
