@@ -17,6 +17,7 @@
 #include "client/conn/confirm.h"
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
+#include "client/conn/outbox.h"
 #include "client/consume/consume.h"
 #include "client/io/io.h"
 #include "client/publish/publish.h"

@@ -1,6 +1,7 @@
 /* foreign: see the header. Must never make a new group of a name that is not valid. */
 #include "adminctl/base/foreign.h"
 
+#include "common/base/str.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_show.h"
 #include "common/gateways/kafka_group.h"

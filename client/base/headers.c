@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "client/base/client.h"
 #include "client/base/to_wire.h"
 #include "client/base/when.h"
 

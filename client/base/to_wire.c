@@ -3,6 +3,7 @@
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
 
+#include "client/base/client.h"
 #include "client/base/to_wire.h"
 
 const ProtobufCMessageDescriptor *body_type_of(uint32_t field)

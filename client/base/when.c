@@ -8,6 +8,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
+#include "client/base/client.h"
 #include "client/base/to_wire.h"
 
 static bool is_schedule(const struct rg_when *when)

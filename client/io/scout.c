@@ -12,6 +12,7 @@
 
 #include "client/consume/consume.h"
 #include "client/io/io.h"
+#include "client/publish/publish.h"
 
 enum {
     ASK_MS = 1000, /* time for one node, if it is near */

@@ -5,6 +5,7 @@
 #include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 
 #include "client/base/place.h"

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/wire/reply_failure.h"
 
+#include "client/topics/replies.h"
 #include "client/topics/subscription.h"
 
 enum { TOGETHER_MAX = 128 }; /* deliveries to push before the lock is taken again */

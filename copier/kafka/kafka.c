@@ -1,9 +1,11 @@
 /* railgun-copier-kafka: copies the topics of a Kafka cluster. This file connects, and describes
  * the partitions. */
+#include <stdio.h>
 #include <unistd.h>
 
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/wire/client.view.h"
 #include "common/gateways/kafka_group.h"
 #include "common/gateways/kafka_topic.h"

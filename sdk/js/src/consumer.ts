@@ -14,7 +14,6 @@ import { type ConsumeOptions, type ConsumerEvent, type WorkOptions, wireMode } f
 import { ALL, Hand, RANGES_IN_FRAME } from "./hand.js";
 import { Activity, awaiters } from "./idle.js";
 import { Jobs } from "./jobs.js";
-import type { Link } from "./link.js";
 import { loopOver } from "./loop.js";
 import { Message, type NackOptions, byOffset, positionOf } from "./message.js";
 import { Patience, drainLimitMs } from "./patience.js";
