@@ -8,6 +8,8 @@
 #include "common/show/words.h"
 #include "common/wire/client.view.h"
 
+#include "adminctl/base/request.h"
+
 enum { BATCH_TIMERS = 1000 };
 
 static struct {

@@ -4,11 +4,13 @@
 
 #include <poll.h>
 
+#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/gateways/kafka_topic.h"
 
 #include "adminctl/base/held_errors.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 
 enum { LOOK_MS = 100, LOOK_MS_MAX = 2000, PAUSE_FACTOR = 10 };
