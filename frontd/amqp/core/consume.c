@@ -5,7 +5,6 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/gateways/amqp_text.h"
-#include "common/gateways/amqp_text.h"
 #include "common/wire/large.h"
 
 /* A client that is gone gets nothing. */

@@ -7,6 +7,8 @@
 #include "common/base/str.h"
 #include "common/wire/fields.h"
 
+#include "frontd/amqp/core/objects.h"
+
 enum { GET_IDLE_MS = 1500, SYNC_ATTEMPTS = 3 };
 
 #define EVENT(name) RAILGUN__GROUP_EVENT__TYPE__EVENT_##name
@@ -188,13 +190,11 @@ static void leave_end(struct gateway_call *call)
 {
     struct amqp_consumer *self = (struct amqp_consumer *) call;
     const struct catalog_stream *stream = stream_of(self);
-    LOCAL_BUF(body);
     stop(self, true);
     if (self->ends_queue && stream != NULL) {
-        VIEW_WRITE(&body, group_control, .stream = stream->name, .group = span_of(AMQP_GROUP),
-                   .op = RAILGUN__GROUP_CONTROL__OP__END, .stream_id = uuid_span(&stream->id),
-                   .if_no_consumers = true);
-        (void) gateway_ask(call, 0, SESSION_CORR_OWN, BODY(GROUP_CONTROL), buf_span(&body));
+        amqp_ask_control(call, stream,
+                         (struct group_control_view){.op = RAILGUN__GROUP_CONTROL__OP__END,
+                                                     .if_no_consumers = true});
     }
 }
 

@@ -73,7 +73,7 @@ static struct kafka_times allowed_times(const struct kafka_partition *partition)
     if (partition->gives_append_time || (before_ms == INT64_MAX && after_ms == INT64_MAX)) {
         return (struct kafka_times){0, UINT64_MAX};
     }
-    uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
+    uint64_t now_ms = clock_real_us() / 1000;
     return (struct kafka_times){now_ms - min_u64(before_ms, now_ms), now_ms + after_ms};
 }
 

@@ -34,7 +34,7 @@ static bool is_empty_for(const struct frontd *frontd, const struct catalog_roste
                          uint64_t limit_ms)
 {
     return roster->node == 0 &&
-           timesource_real_us(timesource_system()) / 1000 >
+           clock_real_us() / 1000 >
                roster->emptied_ms + min_u64(limit_ms, frontd->settings->kafka_offsets_ms - 1);
 }
 

@@ -161,7 +161,6 @@ void groups_find_coordinator(struct kafka_call *call)
     enum { TRANSACTION = 1 };
     const struct kafka_broker nobody = {.id = -1, .port = -1};
     int64_t type = 0;
-    const struct span nothing = {0};
     struct span key = {0};
     int64_t count = 1;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &key, .before = 4), GET(I8, &type, .since = 1),
@@ -173,10 +172,9 @@ void groups_find_coordinator(struct kafka_call *call)
         int error = may ? 0 : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         const struct kafka_broker *broker = may ? coordinator_of(call, key) : &nobody;
         KAFKA_WRITE(&call->out, PUT(I16, error, .before = 4),
-                    PUT_BYTES(NULLABLE, nothing, .since = 1, .before = 4),
-                    PUT_BYTES(STRING, key, .since = 4), PUT(I32, broker->id),
-                    PUT_BYTES(STRING, broker->host), PUT(I32, broker->port),
-                    PUT(I16, error, .since = 4), PUT_BYTES(NULLABLE, nothing, .since = 4),
+                    PUT(NULLABLE, 0, .since = 1, .before = 4), PUT_BYTES(STRING, key, .since = 4),
+                    PUT(I32, broker->id), PUT_BYTES(STRING, broker->host), PUT(I32, broker->port),
+                    PUT(I16, error, .since = 4), PUT(NULLABLE, 0, .since = 4),
                     PUT_TAGS(.since = 4));
     }
     kafka_reply(call);

@@ -209,7 +209,7 @@ static void empty_write(const struct held *held, const struct roster *old, struc
         empty.kind = KIND_CLASSIC;
     }
     empty.version = entropy_u64();
-    empty.emptied_ms = timesource_real_us(timesource_system()) / 1000;
+    empty.emptied_ms = clock_real_us() / 1000;
     catalog_roster_view_write(out, &empty);
 }
 

@@ -254,9 +254,9 @@ static void write_records(struct share_request *self, const struct share_part *p
         uint64_t skip = i != 0 ? all[i].offset - all[i - 1].offset - 1 : 0;
         buf_advance(&skips, (size_t) (pb_put_varint(at, skip) - at));
         if (i == 0 || all[i].stored_us != all[i - 1].stored_us) {
-            size_t mark = pb_begin(&meta, READ_OK__TIMES);
-            VIEW_WRITE(&meta, time_mark, .after = (uint32_t) i, .ts_us = all[i].stored_us);
-            pb_end(&meta, mark);
+            VIEW_WRITE(
+                &meta, read_ok,
+                WITH_MESSAGE(times, time_mark, .after = (uint32_t) i, .ts_us = all[i].stored_us));
         }
         buf_append(&batch, span_make(self->records.data + all[i].at, all[i].size));
     }

@@ -21,7 +21,7 @@ static void event_put(struct json_writer *out, const struct frontd *frontd, cons
 {
     json_put_string(out, "type", STR_FORMAT(128, "io.nats.jetstream.%s.v1.%s", family, type));
     json_put_string(out, "id", STR_FORMAT(24, "%016" PRIx64, entropy_u64()));
-    jet_time_put(out, "timestamp", timesource_real_us(timesource_system()));
+    jet_time_put(out, "timestamp", clock_real_us());
     jet_domain_put(out, frontd);
 }
 

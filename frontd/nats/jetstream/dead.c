@@ -161,10 +161,8 @@ static bool is_of_queue(const struct search *self, struct span id)
         !span_begins_with(id, span_of(UUID_TEXT(&queue)))) {
         return false;
     }
-    for (size_t at = 0; at + sizeof(struct uuid) <= self->queue_ids.size;
-         at += sizeof(struct uuid)) {
-        is_found |= span_equal(span_make(self->queue_ids.data + at, sizeof(struct uuid)),
-                               uuid_span(&queue));
+    for (size_t at = 0; at + sizeof(queue) <= self->queue_ids.size; at += sizeof(queue)) {
+        is_found |= memcmp(self->queue_ids.data + at, &queue, sizeof(queue)) == 0;
     }
     return is_found;
 }

@@ -65,7 +65,7 @@ void jet_pause_put(struct json_writer *out, struct span spec, bool is_group_paus
     LOCAL_OBJECT(config);
     jet_settings_read(&config, GATEWAY_GROUP, spec);
     uint64_t until_us = jet_time_read(jet_text(&config, "pause_until"));
-    uint64_t left_us = until_us - min_u64(until_us, timesource_real_us(timesource_system()));
+    uint64_t left_us = until_us - min_u64(until_us, clock_real_us());
     json_put_flag(out, "paused", left_us != 0 || is_group_paused);
     json_put_number(out, "pause_remaining",
                     min_u64(left_us, INT64_MAX / JET_NS_PER_US) * JET_NS_PER_US);
@@ -146,7 +146,7 @@ static void info_answer(struct jet_call *call, uint64_t pending)
     if (self->reset_to != 0) {
         json_put_number(&out, "reset_seq", self->reset_to);
     }
-    jet_time_put(&out, "ts", timesource_real_us(timesource_system()));
+    jet_time_put(&out, "ts", clock_real_us());
     jet_answer(call, &out);
 }
 

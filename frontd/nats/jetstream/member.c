@@ -118,7 +118,7 @@ void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memor
     self->is_successor =
         is_in_memory && is_next_name(buf_span(&call->jet->lost), buf_span(&call->group));
     buf_reset(&call->jet->lost);
-    self->created_us = timesource_real_us(timesource_system());
+    self->created_us = clock_real_us();
     jet_channel_open(self, call);
 }
 

@@ -77,13 +77,6 @@ static void removed(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
-static void remove_begin(struct jet_call *call, jet_done_fn *done)
-{
-    struct removal *self = jet_state(call, &job);
-    self->done = done;
-    remove_ask(call);
-}
-
 /* --- purges --- */
 
 static void purge_answer(struct jet_call *call, const struct gateway_answer *answer)
@@ -126,7 +119,8 @@ static void matches_remove(struct jet_call *call, bool in_timers, uint64_t befor
     pb_append_bytes(&self->choice, self->wanted.is_key ? REMOVE__KEY : REMOVE__FILTER,
                     self->wanted.filter.size != 0 ? self->wanted.filter : span_of("#"));
     VIEW_WRITE(&self->choice, remove, .before = before, .keep = self->wanted.keep);
-    remove_begin(call, done);
+    self->done = done;
+    remove_ask(call);
 }
 
 static void messages_purge(struct jet_call *call, const struct gateway_answer *answer)
@@ -226,5 +220,6 @@ void jet_message_delete(struct jet_call *call, struct span json)
     VIEW_WRITE(
         &self->choice, remove,
         WITH_MESSAGE(ranges, offset_range, WITH(first, self->offset), WITH(last, self->offset)));
-    remove_begin(call, message_removed);
+    self->done = message_removed;
+    remove_ask(call);
 }

@@ -17,7 +17,7 @@ void jet_sample_begin(struct jet_member *self, uint64_t offset)
     if (ranges_count(self->samples) >= OPEN_MAX && ranges_lowest(self->samples, &oldest)) {
         ranges_clear_range(self->samples, oldest.first, oldest.last);
     }
-    ranges_set(self->samples, offset, offset, timesource_real_us(timesource_system()));
+    ranges_set(self->samples, offset, offset, clock_real_us());
 }
 
 void jet_sample_end(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT])
@@ -25,7 +25,7 @@ void jet_sample_end(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT
     uint64_t offset = numbers[NUMBER_OFFSET];
     struct range sent;
     if (self->samples != NULL && ranges_find(self->samples, offset, &sent)) {
-        uint64_t now_us = max_u64(timesource_real_us(timesource_system()), sent.value);
+        uint64_t now_us = max_u64(clock_real_us(), sent.value);
         ranges_clear_range(self->samples, offset, offset);
         jet_advise(self,
                    &(struct jet_advisory){JET_SAMPLED, offset, numbers[NUMBER_ATTEMPT],

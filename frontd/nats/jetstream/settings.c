@@ -62,6 +62,6 @@ bool jet_member_is_current(struct jet_member *self)
 
 uint64_t jet_member_pause_ms(const struct jet_member *self)
 {
-    uint64_t now_us = self->paused_until_us != 0 ? timesource_real_us(timesource_system()) : 0;
+    uint64_t now_us = self->paused_until_us != 0 ? clock_real_us() : 0;
     return self->paused_until_us > now_us ? (self->paused_until_us - now_us) / 1000 + 1 : 0;
 }

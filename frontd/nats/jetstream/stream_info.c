@@ -82,7 +82,7 @@ static void info_answer(struct jet_call *call, const struct gateway_answer *answ
     if (jet_is_clustered(call->jet) || self->is_requested) {
         jet_replicas_put(&out, call, &info);
     }
-    jet_time_put(&out, "ts", timesource_real_us(timesource_system()));
+    jet_time_put(&out, "ts", clock_real_us());
     jet_time_put(&out, "created", info.created_us);
     state_put(&out, call, &info);
     jet_domain_put(&out, call->jet->frontd);
