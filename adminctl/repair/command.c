@@ -364,8 +364,8 @@ static bool try_resume(struct ctl *ctl)
     return has_ended;
 }
 
-/* A lone node's recovery from an old copy of its disks is complete with its last repair. An old copy
- * that needed no repair has only lost its store, and stays on hold until the take-over. */
+/* A lone node's recovery from an old copy of its disks is complete with its last repair. An old
+ * copy that needed no repair has only lost its store, and stays on hold until the take-over. */
 static int end_hold(struct repairing *self)
 {
     struct census *census = &self->census;

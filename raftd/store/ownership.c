@@ -143,9 +143,12 @@ enum ownership_step ownership_look(struct ownership *self, const struct ownershi
     if (self->written[0] != '\0' && strcmp(found, self->before) == 0) {
         return OWNER_AGAIN;
     }
-    bool has_mark = ownership_has_mark(marks, found);
-    self->is_behind = has_mark && is_ahead_of_disks(self, found);
-    if (self->is_behind || (found[0] != '\0' && !has_mark)) {
+    self->is_behind = ownership_has_mark(marks, found) && is_ahead_of_disks(self, found);
+    if (found[0] != '\0' && !ownership_has_mark(marks, found)) {
+        self->state = OWNER_OTHER;
+        return OWNER_WAIT;
+    }
+    if (self->is_behind) {
         self->state = OWNER_OTHER;
         return OWNER_WAIT;
     }

@@ -1,5 +1,5 @@
-/* ownership: does the object store belong to this cluster? Only then may objects be stored and deleted
- * there. Pure.
+/* ownership: does the object store belong to this cluster? Only then may objects be stored and
+ * deleted there. Pure.
  *
  * The object `owner` has the cluster's ID, a random mark and a number. The raftd that leads the
  * catalogue reads it again and again. If it finds what it wrote, it writes the next number. The
@@ -76,7 +76,7 @@ enum ownership_step {
 /* Has this cluster written the text, as far as its marks tell? */
 bool ownership_has_mark(const struct ownership_marks *marks, const char *text);
 
-/* For OWNER_CONTINUE: the mark that the store has. It is the old one if the last write has failed. */
+/* For OWNER_CONTINUE: the mark that the store has. After a failed write, it is the old one. */
 uint64_t ownership_mark_to_keep(const struct ownership *self, const struct ownership_marks *marks);
 
 /* The time between two looks of the node that has written the text. */
