@@ -11,17 +11,9 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 
-/* The level says which formats may be written, on disk and between nodes. */
+/* The level says which formats may be written, on disk and between nodes. Stored data
+ * may have a lower level: see old_levels.h. */
 enum {
-    CLUSTER_LEVEL_OLDEST = 2, /* of data and daemons that do not name their level */
-    CLUSTER_LEVEL_REPAIR = 3, /* catalogue and streams can begin again without a majority */
-    CLUSTER_LEVEL_PLAN = 3,   /* zones, settings, five replicas; replicas move by themselves */
-    CLUSTER_LEVEL_GROUPS = 3, /* transactions, keyed groups, pushes, and what the gateways need */
-    CLUSTER_LEVEL_FOUR = 4,   /* all that version 0.2.0 would misread */
-    CLUSTER_LEVEL_FIVE = 5,   /* all that version 0.3.0 would misread */
-    CLUSTER_LEVEL_AMEND = 6,  /* the catalogue makes up for changes that it has lost */
-    CLUSTER_LEVEL_JOBS = 6,   /* timers, priorities and rates */
-    CLUSTER_LEVEL_QUEUES = 6, /* queues, bindings, and rules for exchanges */
     CLUSTER_LEVEL_SIX = 6,    /* the lowest level at which this version serves clients */
     CLUSTER_LEVEL_SEVEN = 7,  /* all that version 0.5.0 would misread */
     CLUSTER_LEVEL_NEWEST = 7, /* the highest one of this version */

@@ -1,4 +1,5 @@
-/* publish_reply: the subject of logd's reply to BUS_LOG_PUBLISH. */
+/* publish_reply: the subject of logd's reply to BUS_LOG_PUBLISH. Earlier releases send 0, and
+ * ignore it. */
 #ifndef COMMON_WIRE_PUBLISH_REPLY_H
 #define COMMON_WIRE_PUBLISH_REPLY_H
 

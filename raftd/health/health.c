@@ -1,4 +1,5 @@
-/* health: see the header. Must never say ok about something that it knows nothing of. */
+/* health: see the header. Must never say ok about something that it knows nothing of, except for
+ * nodes whose release cannot report: they count as healthy while the others reach their daemons. */
 #include "raftd/health/health.h"
 
 #include <inttypes.h>

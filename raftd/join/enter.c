@@ -14,7 +14,7 @@ static const char REMINDER_FILE[] = "in-a-cluster";
 
 static const char *remedy_for(int error)
 {
-    if (error == ERR_QUOTA) {
+    if (error == ERR_QUOTA || error == ERR_UNSUPPORTED) {
         return admission_reason(error);
     }
     return error == ERR_DENIED || error == ERR_TIMEOUT
