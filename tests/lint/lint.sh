@@ -106,6 +106,7 @@ if [ "${LINT_ONLY:-}" = changed ]; then
     run links python3 $here/links.py
     run present python3 -B $here/present.py
     run hints python3 -B $here/hints.py
+    run chains python3 $here/chains.py
     run planted python3 tests/planted/planted.py
     run tidy sh $here/tidy.sh
     # shellcheck disable=SC2046 # lists of files
@@ -128,6 +129,8 @@ case ${LINT_ONLY:-all} in all | fast)
     run links python3 $here/links.py
     run present python3 -B $here/present.py
     run hints python3 -B $here/hints.py
+    run chains python3 $here/chains.py
+    refuses chains "along 3 times" python3 $here/chains.py $here/bad/chain.c
     refuses links "the link missing" python3 $here/links.py $here/bad
     refuses links "has no such heading" python3 $here/links.py $here/bad
     refuses links "missing.c does not exist" python3 $here/links.py $here/bad
