@@ -4,7 +4,6 @@
 #include "copier/needs.h"
 
 #include "common/gateways/amqp_names.h"
-#include "common/wire/mirror.h"
 #include "copier/copy.h"
 
 enum { STUCK_US = 10000000 };

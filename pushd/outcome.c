@@ -3,7 +3,6 @@
 
 #include "client/consume/wakeup.h"
 #include "common/base/clock.h"
-#include "common/base/str.h"
 #include "common/run/log.h"
 #include "pushd/private.h"
 

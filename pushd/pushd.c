@@ -6,7 +6,6 @@
 #include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/run/networks.h"
-#include "pushd/allow.h"
 #include "pushd/roster.h"
 
 enum { DRAIN_LOOK_MS = 10, DRAIN_MS_MAX = 3000 };

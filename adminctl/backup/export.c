@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "common/base/hint.h"
-#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 

@@ -18,7 +18,6 @@
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/backup/restoring.h"
 #include "adminctl/base/partitions.h"
-#include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 #include "adminctl/spec/stored.h"
 

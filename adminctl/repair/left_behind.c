@@ -9,7 +9,6 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
-#include "common/chunk/relatives.h"
 #include "common/gateways/kafka_topic.h"
 
 #include "adminctl/store/saved_records.h"

@@ -4,7 +4,6 @@
 
 #include "common/access/users.h"
 #include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"

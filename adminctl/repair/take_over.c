@@ -12,7 +12,6 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
-#include "adminctl/base/request.h"
 #include "adminctl/repair/command.h"
 #include "adminctl/repair/newer_routes.h"
 #include "adminctl/repair/newer_users.h"

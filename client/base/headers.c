@@ -10,7 +10,6 @@
 #include "common/wire/pb.h"
 
 #include "client/base/client.h"
-#include "client/base/to_wire.h"
 #include "client/base/when.h"
 
 /* rg_message cannot grow, so further fields of a record are given as headers with these names. Only

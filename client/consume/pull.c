@@ -7,7 +7,6 @@
 #include "common/wire/client.view.h"
 
 #include "client/conn/call.h"
-#include "client/conn/conn.h"
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"
 

@@ -7,7 +7,6 @@
 #include "common/wire/pb.h"
 
 #include "client/base/headers.h"
-#include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/publish/encoded.h"
 #include "client/publish/publish.h"

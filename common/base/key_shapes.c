@@ -3,7 +3,6 @@
 
 #include "common/base/invariant.h"
 #include "common/base/key_words.h"
-#include "common/base/str.h"
 #include "common/base/topic.h"
 
 static bool have_same_shape(struct key_words one, struct key_words other)

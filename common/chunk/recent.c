@@ -15,7 +15,6 @@
 #include "common/base/rand.h"
 #include "common/chunk/private.h"
 #include "common/chunk/relatives.h"
-#include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 

@@ -6,8 +6,6 @@
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 
-#include "frontd/catalog/catalog.h"
-
 enum { ROUND_MS = 500, QUESTION_MS = 2000, SILENT_ROUNDS = 3, HOPE_ROUNDS = 16 };
 
 struct candidate {

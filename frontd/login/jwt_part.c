@@ -4,7 +4,6 @@
 #include <ctype.h>
 
 #include "common/base/base64.h"
-#include "common/base/str.h"
 
 bool jwt_part_is_valid(struct span part)
 {

@@ -22,7 +22,6 @@
 #include "frontd/topics/routes/exchange.h"
 #include "frontd/session/auth.h"
 #include "frontd/topics/switch/inlet.h"
-#include "frontd/topics/switch/messages.h"
 #include "frontd/topics/routes/routes.h"
 #include "frontd/topics/switch/switch.h"
 

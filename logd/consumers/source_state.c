@@ -4,7 +4,6 @@
 #include "common/base/name.h"
 #include "common/base/rand.h"
 #include "common/gateways/amqp_names.h"
-#include "common/wire/mirror.h"
 #include "common/wire/series.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/forward.h"

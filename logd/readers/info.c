@@ -1,7 +1,6 @@
 /* info: reports a stream's numbers. */
 #include "logd/readers/info.h"
 
-#include "common/base/name.h"
 #include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
 #include "common/replica/voters.h"

@@ -7,12 +7,10 @@
 #include "common/base/mem.h"
 #include "common/base/search.h"
 #include "common/base/str.h"
-#include "common/bus/presence.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 #include "raftd/base/level.h"
 #include "raftd/health/half_done.h"
-#include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
 
 #define TEXT(span) (int) (span).size, (span).size != 0 ? (const char *) (span).data : ""

@@ -13,7 +13,6 @@
 #include "common/wire/client.view.h"
 
 #include "frontd/amqp/core/consumer.h"
-#include "frontd/amqp/core/topology.h"
 
 enum { STEPS_IN_A_ROW = 256, PAUSE_MS_MIN = 4, PAUSE_MS_MAX = 500, REPEAT_MS = 60000 };
 

@@ -3,7 +3,6 @@
 #include "frontd/amqp/core/private.h"
 
 #include "common/base/str.h"
-#include "common/base/topic.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"

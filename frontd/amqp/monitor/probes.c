@@ -2,7 +2,6 @@
  * share its answer. Must never say "ok" without one. */
 #include "frontd/amqp/monitor/private.h"
 
-#include "common/base/str.h"
 #include "common/wire/client.view.h"
 #include "common/wire/reason_kinds.h"
 

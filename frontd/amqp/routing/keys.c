@@ -6,7 +6,6 @@
 #include "common/base/invariant.h"
 #include "common/base/key_words.h"
 #include "common/base/mem.h"
-#include "common/base/str.h"
 #include "common/gateways/amqp_codec.h"
 
 enum { PATH_SIZE_MAX = sizeof(uintptr_t) + AMQP_SHORT_MAX };

@@ -8,7 +8,6 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/kafka/core/brokers.h"
-#include "frontd/kafka/core/replicas.h"
 
 enum { REPLICAS_USUAL = 3, REPLICAS_MAX = 5 };
 

@@ -9,7 +9,6 @@
 #include "frontd/kafka/core/brokers.h"
 #include "frontd/kafka/core/replicas.h"
 #include "frontd/kafka/core/topics.h"
-#include "frontd/session/auth.h"
 
 struct metadata {
     struct kafka_wanted *topics;

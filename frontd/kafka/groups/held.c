@@ -6,7 +6,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "frontd/kafka/groups/member.h"
 #include "frontd/kafka/groups/mixed.h"
 #include "frontd/kafka/groups/topic_walk.h"
 

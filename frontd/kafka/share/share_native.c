@@ -4,12 +4,10 @@
 #include "frontd/kafka/share/share.h"
 
 #include "common/base/clock.h"
-#include "common/base/mem.h"
 #include "common/wire/fields.h"
 
 #include "frontd/kafka/groups/authors.h"
 #include "frontd/kafka/groups/group_settings.h"
-#include "frontd/session/auth.h"
 
 #define START(name) RAILGUN__START__AT__AT_##name
 

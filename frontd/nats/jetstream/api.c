@@ -4,7 +4,6 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 
-#include "frontd/nats/jetstream/offline.h"
 #include "frontd/session/auth.h"
 
 static void get(struct jet_call *call, struct span json)

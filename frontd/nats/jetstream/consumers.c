@@ -4,7 +4,6 @@
 #include <inttypes.h>
 
 #include "common/base/rand.h"
-#include "common/base/str.h"
 
 #include "frontd/session/readers.h"
 

@@ -16,7 +16,6 @@
 #include "frontd/nats/wire/nats_wire.h"
 #include "frontd/rgp/handle.h"
 #include "frontd/session/audit.h"
-#include "frontd/session/auth.h"
 
 #define AT(field) offsetof(struct nats_figures, field)
 

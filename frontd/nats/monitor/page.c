@@ -8,7 +8,6 @@
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
-#include "common/gateways/jet_config.h"
 
 #define DEFAULT_ACCOUNT "$G"
 
