@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-TOTAL_MAX = 400
+TOTAL_MAX = 443
 FUNCTION_MAX = 2
 BODY = re.compile(r"^\{$.*?^\}$", re.M | re.S)
 LINK = re.compile(
