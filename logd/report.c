@@ -72,6 +72,9 @@ struct report {
     VIEW_WRITE(out, daemon_report,                                                                 \
                WITH_MESSAGE(problems, daemon_problem,                                              \
                             WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__##name), __VA_ARGS__))
+/* A problem that has only a number; 0: there is no problem. */
+#define PUT_NUMBER(out, name, number)                                                              \
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__##name, number)
 
 /* Return how many bytes of the stream's local chunks are at least in the object store. */
 static uint64_t uploaded_bytes(const struct stream *stream)
@@ -311,26 +314,20 @@ static void report_write(const struct report *self, struct buf *out)
     if (problems & FITNESS_FULL_DISK) {
         put_full_disk(logd, out);
     }
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW,
-                          problems & FITNESS_SLOW_DISK);
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_LAGS,
-                          fitness_lag_ms(logd->fitness));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
-                          problems & FITNESS_OLD_CATALOG);
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK,
-                          clock_s > CLOCKS_TOLERATED_S ? clock_s : 0);
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__UNMENDED, self->unmended);
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
-                          lag_overdue_s(logd->lag));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__SEAL_BEHIND,
-                          behind_s >= SEAL_TOLERATED_S ? behind_s : 0);
+    PUT_NUMBER(out, DISK_SLOW, problems & FITNESS_SLOW_DISK);
+    PUT_NUMBER(out, DISK_LAGS, fitness_lag_ms(logd->fitness));
+    PUT_NUMBER(out, OLD_CATALOG, problems & FITNESS_OLD_CATALOG);
+    PUT_NUMBER(out, CLOCK, clock_s > CLOCKS_TOLERATED_S ? clock_s : 0);
+    PUT_NUMBER(out, DAMAGED, streams_lost_records(logd));
+    PUT_NUMBER(out, UNMENDED, self->unmended);
+    PUT_NUMBER(out, STORE_BEHIND, lag_overdue_s(logd->lag));
+    PUT_NUMBER(out, SEAL_BEHIND, behind_s >= SEAL_TOLERATED_S ? behind_s : 0);
     buf_append(out, buf_span(&self->large_sets));
     buf_append(out, buf_span(&self->large_outputs));
     buf_append(out, buf_span(&self->hanging.named));
     buf_append(out, buf_span(&self->stuck.named));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT,
-                          self->stuck.count - min_u64(self->stuck.count, STUCK_STREAMS_MAX));
+    PUT_NUMBER(out, OUTPUTS_WAIT,
+               self->stuck.count - min_u64(self->stuck.count, STUCK_STREAMS_MAX));
     buf_append(out, buf_span(&self->pushes.named));
     buf_append(out, buf_span(&self->timers.named));
     (void) copy_report_write(logd, out); /* the problems have the lag, too */
@@ -338,8 +335,8 @@ static void report_write(const struct report *self, struct buf *out)
     buf_append(out, buf_span(&self->missing.named));
     put_disk(logd, out);
     pb_append_bytes(out, DAEMON_REPORT__STREAMS, buf_span(&self->streams));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, self->stopped);
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING, self->leaving);
+    PUT_NUMBER(out, OLD_COPY, self->stopped);
+    PUT_NUMBER(out, LEAVING, self->leaving);
 }
 
 static void report_free(struct report *self)

@@ -1,6 +1,7 @@
 /* handle_lookup: handles RouteLookup. Routes must be up to date when they are passed to the
  * session, so they are never computed in advance. If this turn has no time for a topic, or the
  * frontd's queue has no room, the topic is answered later. */
+#include "common/base/minmax.h"
 #include "common/base/topic.h"
 #include "common/wire/fields.h"
 #include "common/wire/route.h"
@@ -86,8 +87,7 @@ int handle_lookup(struct router *self, struct frontd *frontd, struct span meta, 
     if (self->out.clock_us != NULL) {
         uint64_t took_us = self->out.clock_us(self->out.ud) - begin_us;
         self->counts.lookup_us += took_us;
-        self->counts.lookup_us_max =
-            took_us > self->counts.lookup_us_max ? took_us : self->counts.lookup_us_max;
+        self->counts.lookup_us_max = max_u64(self->counts.lookup_us_max, took_us);
     }
     return 0;
 }

@@ -7,6 +7,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/wire/fields.h"
 #include "common/wire/route_lease.h"
@@ -307,8 +308,7 @@ static bool router_work_off_inboxes(struct router *self)
             if (list_is_empty(&frontd->inbox) || frontd->is_closing) {
                 continue;
             }
-            struct kept *kept = LIST_ENTRY(frontd->inbox.next, struct kept, link);
-            list_remove(&kept->link);
+            struct kept *kept = LIST_POP(&frontd->inbox, struct kept, link);
             frontd->quiet_ms = self->now_ms;
             router_take(self, frontd, &kept->message);
             self->out.release(self->out.ud, kept->message.ticket);
@@ -373,8 +373,7 @@ static void router_confirm(struct router *self)
     }
     uint64_t floor = UINT64_MAX;
     for (unsigned i = 0; i < self->frontd_count; i++) {
-        uint64_t one = frontd_floor(self, &self->frontds[i]);
-        floor = one < floor ? one : floor;
+        floor = min_u64(floor, frontd_floor(self, &self->frontds[i]));
     }
     for (unsigned i = 0; i < self->frontd_count; i++) {
         struct frontd *frontd = &self->frontds[i];

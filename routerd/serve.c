@@ -32,14 +32,14 @@ struct serve {
 
 static int serve_send(void *ud, unsigned frontd, uint16_t type, struct span meta)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     return bus_tell(self->links[frontd], type, meta);
 }
 
 /* Does nothing if the sender has disconnected. */
 static void serve_reply(void *ud, uint64_t ticket, int status, struct span meta)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     struct bus_outgoing out = {.meta = meta};
     if (status == 0) {
         status = bus_reply(self->bus, ticket, &out) == ERR_TOO_LARGE ? ERR_TOO_LARGE : 0;
@@ -61,7 +61,7 @@ static void serve_close(void *ud, unsigned frontd)
 
 static void serve_tell_ready(void *ud, const char *reason)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     self->events.on_ready(self->events.ud, reason);
 }
 
@@ -80,7 +80,7 @@ static void serve_now(struct serve *self)
 
 static void serve_on_presence(void *ud, unsigned instance, bool is_live)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     if (instance < NUMBERS_REMOTE) {
         serve_now(self);
         router_frontd_live(self->router, instance, is_live);
@@ -95,7 +95,7 @@ static int serve_number(struct serve *self, const struct bus_link *link)
 
 static void serve_on_routerd(void *ud, unsigned instance, bool is_live)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     (void) instance;
     (void) is_live;
     serve_now(self);
@@ -137,7 +137,7 @@ static void serve_on_nodes(struct serve *self, const struct bus_message *message
 
 void serve_on_up(void *ud, struct bus_link *link)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     int instance = serve_number(self, link);
     if (instance >= 0) {
         serve_now(self);
@@ -148,7 +148,7 @@ void serve_on_up(void *ud, struct bus_link *link)
 
 void serve_on_down(void *ud, struct bus_link *link)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     int instance = serve_number(self, link);
     if (instance >= 0 && self->links[instance] == link) {
         serve_now(self);
@@ -161,7 +161,7 @@ void serve_on_down(void *ud, struct bus_link *link)
 
 void serve_on_credit(void *ud, struct bus_link *link)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     int instance = serve_number(self, link);
     if (instance >= 0) {
         serve_now(self);
@@ -171,7 +171,7 @@ void serve_on_credit(void *ud, struct bus_link *link)
 
 void serve_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     int instance = serve_number(self, link);
     if (instance >= 0 && message->type == RAILGUN__BUS_TYPE__BUS_ROUTE_NODES) {
         if (bus_link_node(link) == 0) {
@@ -193,7 +193,7 @@ void serve_on_message(void *ud, struct bus_link *link, struct bus_message *messa
 static void serve_on_turn_end(void *ud)
 {
     TURN_JOB("changing subscriptions");
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     serve_now(self);
     if (router_turn_end(self->router)) {
         loop_timer_start(self->loop, &self->tick, 0); /* start another turn at once */
@@ -215,7 +215,7 @@ static void serve_give_back_memory(struct serve *self)
 
 static void serve_on_tick(struct wheel_timer *timer, void *ud)
 {
-    struct serve *self = (struct serve *) ud;
+    struct serve *self = ud;
     serve_now(self);
     serve_give_back_memory(self);
     loop_timer_start(self->loop, timer, ROUTER_TICK_MS);

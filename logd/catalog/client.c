@@ -200,12 +200,10 @@ static int catalog_take_watch_ok(struct catalog_client *self, struct span meta)
     }
     int error = logd->callbacks->adopt_cluster(logd, &cluster);
     if (error == ERR_WRONG_CLUSTER) {
-        const char *ours = UUID_TEXT(&logd->cluster);
-        const char *theirs = UUID_TEXT(&cluster);
         log_error("the catalogue belongs to another cluster",
                   "peer=%s ours=%s theirs=%s action=\"its changes are ignored; check run_dir and "
                   "data_dir\"",
-                  bus_peer_name(self->peer), ours, theirs);
+                  bus_peer_name(self->peer), UUID_TEXT(&logd->cluster), UUID_TEXT(&cluster));
         self->wrong_cluster = true;
     }
     return error;
@@ -542,15 +540,15 @@ static void catalog_begin_snapshot(struct catalog_client *self)
  * everything that logd knows. */
 static bool catalog_may_forget(const struct catalog_client *self, uint64_t revision)
 {
-    uint64_t seen = database_revision(self->logd->database);
+    uint64_t seen =
+        max_u64(database_revision(self->logd->database), self->progress->revision_heard);
     if (hash64_count(self->logd->streams) == 0 && chunks_files(self->logd->chunks) == 0) {
         return true; /* there is nothing to delete */
     }
-    if (revision == 0 || revision < seen || revision < self->progress->revision_heard) {
+    if (revision == 0 || revision < seen) {
         log_error("the catalogue is older than the one seen before",
                   "revision=%" PRIu64 " seen=%" PRIu64 " action=\"streams that it lacks are kept\"",
-                  revision,
-                  seen > self->progress->revision_heard ? seen : self->progress->revision_heard);
+                  revision, seen);
         return false;
     }
     return true;

@@ -172,8 +172,7 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     }
     uint64_t damaged = error == 0 ? log_fetch_ok_view(reply->meta).damaged : 0;
     if (damaged != 0) {
-        self->lost_upto =
-            self->lost_upto != 0 && self->lost_upto < damaged ? self->lost_upto : damaged;
+        self->lost_upto = self->lost_upto != 0 ? min_u64(self->lost_upto, damaged) : damaged;
         error = ERR_CORRUPT;
     }
     if (error != 0) {

@@ -88,8 +88,7 @@ uint32_t place_incarnation(const struct stream *stream)
         return 0;
     }
     uint32_t begun = removed_begun(stream->logd, stream->log_group);
-    uint32_t known = stream->incarnation > begun ? stream->incarnation : begun;
-    return known != 0 ? known : FIRST_INCARNATION;
+    return (uint32_t) max_u64(max_u64(stream->incarnation, begun), FIRST_INCARNATION);
 }
 
 int place_open(struct stream *stream, struct raft_id id, const struct replica_found *found,

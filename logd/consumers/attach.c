@@ -130,8 +130,8 @@ static void attach_accept(struct groups *self, struct attach *attach, struct hos
         pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, last_sequence(hosted));
     }
     queue_append_counts(self, state->id, CONSUME_OK__QUEUE, meta);
-    groups_answer(self, attach->ticket, attach->type,
-                  meta); /* if the link is lost, groups_link_down removes the member */
+    /* if the link is lost, groups_link_down removes the member */
+    groups_answer(self, attach->ticket, attach->type, meta);
     groups_tell_paused(self, member);
     away_note_first(member);
     groups_touched(self, hosted);

@@ -228,22 +228,13 @@ void groups_handle_info(const struct request *request)
 
 /* --- pending --- */
 
-static uint64_t pending_state(enum group_where where)
-{
-    switch (where) {
-    case GROUP_HELD:
-        return RAILGUN__PENDING_RANGE__STATE__IN_FLIGHT;
-    case GROUP_READY:
-        return RAILGUN__PENDING_RANGE__STATE__WAITING;
-    case GROUP_DELAYED:
-        return RAILGUN__PENDING_RANGE__STATE__DELAYED;
-    case GROUP_DYING:
-        return RAILGUN__PENDING_RANGE__STATE__DYING;
-    case GROUP_SKIPPED:
-        break;
-    }
-    return RAILGUN__PENDING_RANGE__STATE__SKIPPED;
-}
+static const uint32_t PENDING_STATES[] = {
+    [GROUP_HELD] = RAILGUN__PENDING_RANGE__STATE__IN_FLIGHT,
+    [GROUP_READY] = RAILGUN__PENDING_RANGE__STATE__WAITING,
+    [GROUP_DELAYED] = RAILGUN__PENDING_RANGE__STATE__DELAYED,
+    [GROUP_DYING] = RAILGUN__PENDING_RANGE__STATE__DYING,
+    [GROUP_SKIPPED] = RAILGUN__PENDING_RANGE__STATE__SKIPPED,
+};
 
 static void pending_append(void *ud, const struct group_pending *pending)
 {
@@ -251,7 +242,7 @@ static void pending_append(void *ud, const struct group_pending *pending)
     struct buf *meta = &self->meta;
     size_t range = pb_begin(meta, PENDING_OK__RANGES);
     VIEW_WRITE(meta, pending_range, WITH(first, pending->first), WITH(last, pending->last),
-               WITH(state, (uint32_t) pending_state(pending->where)));
+               WITH(state, PENDING_STATES[pending->where]));
     if (pending->member != NULL) {
         uint64_t now_ms = groups_now_ms(self);
         uint64_t wait_ms =

@@ -469,29 +469,11 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
     if (self->queue != NULL && stream_leads(self->stream)) { /* it may wait for this entry */
         logd_mark_dirty(stream_logd(self->stream), self->stream);
     }
-    switch ((enum log_kind) kind) {
-    case LOG_KIND_GROUP:
+    if (kind == LOG_KIND_GROUP) {
         return groups_apply_group(self, index, payload);
-    case LOG_KIND_ACKS:
-    case LOG_KIND_TXN: /* its first field is that of an EntryAcks */
+    }
+    if (kind == LOG_KIND_ACKS || kind == LOG_KIND_TXN) { /* both begin as an EntryAcks */
         return groups_apply_acks(self, index, payload);
-    case LOG_KIND_BATCH:
-    case LOG_KIND_BLANK:
-    case LOG_KIND_PUBLISH:
-    case LOG_KIND_PENDING:
-    case LOG_KIND_URGENT:
-    case LOG_KIND_CONFIG:
-    case LOG_KIND_TRIM:
-    case LOG_KIND_REMOVE:
-    case LOG_KIND_OPEN:
-    case LOG_KIND_END:
-    case LOG_KIND_IDS:
-    case LOG_KIND_STATE:
-    case LOG_KIND_CLOCK:
-    case LOG_KIND_COPY:
-    case LOG_KIND_SHIPPED:
-    case LOG_KIND_FORWARDED:
-        break;
     }
     return ERR_BAD_FORMAT;
 }

@@ -267,20 +267,15 @@ static int letters_read(struct span bytes, bool is_buried, struct dead_letters *
 
 static int list_decode(struct dead_list *list, struct view_list items, bool is_buried)
 {
-    struct dead_letters letters = {0};
-    int error = 0;
-    for (struct span item; error == 0 && view_next_bytes(&items, &item);) {
-        if (letters_read(item, is_buried, &letters) != 0) {
+    for (struct span item; view_next_bytes(&items, &item);) {
+        __attribute__((cleanup(dead_letters_release))) struct dead_letters letters = {0};
+        if (letters_read(item, is_buried, &letters) != 0 ||
+            dead_list_count_in(list, letters.first, letters.last) > 0) {
             return ERR_BAD_FORMAT;
         }
-        if (dead_list_count_in(list, letters.first, letters.last) > 0) {
-            error = ERR_BAD_FORMAT;
-        } else {
-            dead_list_put(list, &letters);
-        }
-        dead_letters_release(&letters);
+        dead_list_put(list, &letters);
     }
-    return error;
+    return 0;
 }
 
 int group_dead_decode(struct group_dead *self, const struct group_state_view *state)

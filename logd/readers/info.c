@@ -14,14 +14,13 @@
 
 enum { INFO_CORRUPT_MAX = 100, INFO_MISSING_MAX = 16 };
 
-static void info_put_corrupt(struct buf *meta, const struct stream *stream)
+/* Append at most `count` ranges of the offsets from `from` on. `offsets` may be NULL. */
+static void info_put_ranges(struct buf *meta, uint32_t field, const struct ranges *offsets,
+                            uint64_t from, unsigned count)
 {
     struct range range;
-    uint64_t from = 0;
-    for (unsigned i = 0; stream->corrupt != NULL && i < INFO_CORRUPT_MAX &&
-                         ranges_find_from(stream->corrupt, from, &range);
-         i++) {
-        range_append(meta, 13, range.first, range.last);
+    for (; offsets != NULL && count != 0 && ranges_find_from(offsets, from, &range); count--) {
+        range_append(meta, field, max_u64(range.first, from), range.last);
         from = range.last + 1;
     }
 }
@@ -29,8 +28,6 @@ static void info_put_corrupt(struct buf *meta, const struct stream *stream)
 static void info_put_shipping(struct buf *meta, const struct stream *stream)
 {
     const struct ship_state *ship = &stream->ship;
-    struct range range;
-    uint64_t from = stream->first_offset;
     /* Nobody waits for the state of a stream that is being restored. It may take days. */
     pb_append_varint(meta, STREAM_INFO__SHIPPING,
                      (ship->wants_head && !stream->is_restoring) || ship->is_checking);
@@ -40,13 +37,8 @@ static void info_put_shipping(struct buf *meta, const struct stream *stream)
         VIEW_WRITE(meta, stream_info, WITH(checking, is_checking),
                    WITH(check_failed, ship->check_failed));
     }
-    for (unsigned i = 0; ship->missing != NULL && i < INFO_MISSING_MAX &&
-                         ranges_find_from(ship->missing, from, &range);
-         i++) {
-        range_append(meta, STREAM_INFO__MISSING, range.first > from ? range.first : from,
-                     range.last);
-        from = range.last + 1;
-    }
+    info_put_ranges(meta, STREAM_INFO__MISSING, ship->missing, stream->first_offset,
+                    INFO_MISSING_MAX);
 }
 
 enum { FIRST_ANSWER_MS = 2000 }; /* a follower may take so long to answer a new leader */
@@ -132,7 +124,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
                WITH(last_ts_us, stream->last_ts_us),
                WITH(groups, (uint32_t) stream->logd->listeners->groups_count(stream->groups)),
                WITH(log_group, stream->log_group));
-    info_put_corrupt(meta, stream);
+    info_put_ranges(meta, STREAM_INFO__CORRUPT, stream->corrupt, 0, INFO_CORRUPT_MAX);
     const struct key_index *index = table_peek(stream);
     if (index != NULL) {
         VIEW_WRITE(meta, stream_info, WITH(keys, index->keys),

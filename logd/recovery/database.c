@@ -88,13 +88,6 @@ static void database_put_number(struct database *self, const char *name, uint64_
     db_writer_put(self->writer, self->applied, span_of(name), span_make(bytes, sizeof(bytes)));
 }
 
-/* Without a database, logd could not start, and so could never make room. */
-static bool give_room(const char *dir)
-{
-    const char *journal = STR_FORMAT(4100, "%s/journal", dir);
-    return journal_give_room(journal);
-}
-
 int database_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *ret_rebuilt,
                   struct database **ret_database)
 {
@@ -102,11 +95,10 @@ int database_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool
     self->logd = logd;
     list_init(&self->sweep);
     chore_init(&self->rest, database_save_rest, self);
-    char path[4100];
-    /* cannot be cut off: data_dir has at most 4,000 characters */
-    (void) snprintf(path, sizeof(path), "%s/db", dir);
+    const char *path = STR_FORMAT(4100, "%s/db", dir); /* data_dir has at most 4,000 characters */
     int error = bdb_open(path, cache_bytes, database_tables, ret_rebuilt, &self->bdb);
-    while (error == ERR_STORAGE_FULL && give_room(dir)) {
+    /* Without a database, logd could not start, and so could never make room. */
+    while (error == ERR_STORAGE_FULL && journal_give_room(STR_FORMAT(4100, "%s/journal", dir))) {
         error = bdb_open(path, cache_bytes, database_tables, ret_rebuilt, &self->bdb);
     }
     if (error == 0) {
@@ -314,10 +306,7 @@ static int database_visit_group(void *ud, struct span key, struct span value)
 int database_load(struct database *self)
 {
     int error = bdb_walk(self->streams, (struct span){0}, database_visit_stream, self);
-    if (error == 0) {
-        error = self->load_error;
-    }
-    if (error == 0) {
+    if (error == 0 && self->load_error == 0) {
         error = bdb_walk(self->groups, (struct span){0}, database_visit_group, self);
     }
     if (error == 0) {

@@ -130,7 +130,7 @@ static uint64_t recovery_suspect_bytes(const struct recovery *self, const struct
         const struct damaged_bytes *range = &self->unknown[i];
         uint64_t range_end = range->position + range->bytes;
         if (range_end > saved && range->position >= end) {
-            bytes += range_end - (range->position > saved ? range->position : saved);
+            bytes += range_end - max_u64(range->position, saved);
         }
     }
     return bytes;
@@ -386,9 +386,8 @@ static int recovery_replay(struct stream *stream, bool is_member, uint64_t last_
     *ret_damaged = false;
     size_t i = extents_find_index(&stream->extents, stream->applied_index + 1);
     while (i < stream->extents.count && replay.error == 0) {
-        struct extent extent =
-            stream->extents
-                .items[i++]; /* a copy, because deleting the stream releases the extents */
+        /* a copy, because deleting the stream releases the extents */
+        struct extent extent = stream->extents.items[i++];
         bool may_lack_open = replay.has_missed || extent.first_index > replay.next;
         if (!extent.has_control && !is_member && stream->origins == NULL && !may_lack_open) {
             replay_reach(&replay, extent.first_index, extent.last_index);
@@ -513,8 +512,7 @@ static int recovery_finish_stream(struct recovery *self, struct stream *stream)
     }
     bool found = applied.has_snapshot;
     last_index = recovery_settle(self, stream, applied.known, last_index);
-    if (stream_is_deleted(
-            stream)) { /* the stream was saved as deleted, but its extents were found again */
+    if (stream_is_deleted(stream)) { /* it was saved as deleted, but its extents were found again */
         extents_release(&stream->extents);
         stream->first_offset = stream->next_offset;
     } else if (stream->config.size == 0 && !is_member) {
@@ -657,8 +655,7 @@ static int recovery_open_journal(struct recovery *self)
 
 static int recovery_open_chunks(struct logd *logd)
 {
-    char dir[4100];
-    (void) snprintf(dir, sizeof(dir), "%s/chunks", logd->options.data_dir);
+    const char *dir = STR_FORMAT(4100, "%s/chunks", logd->options.data_dir);
     int error = chunks_open(dir, logd->options.chunk_ops, &logd->chunks);
     if (error == 0) {
         error = chunks_set_workers(logd->chunks, logd->loop, workers_count(logd->options.workers));

@@ -28,8 +28,8 @@ static void end(struct gatherer *self, int error)
     self->count = 0;
     /* Requests that were repeated during a long round get its error, too. Otherwise they would be
      * repeated for ever. */
-    while (error != 0 && !list_is_empty(&self->waiting)) {
-        list_push_back(&self->served, list_pop_front(&self->waiting));
+    if (error != 0) {
+        list_move_all(&self->served, &self->waiting);
     }
     LIST_POP_EACH (struct gather_wait, wait, &self->served, link) {
         wait->done(wait, error);

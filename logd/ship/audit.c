@@ -48,10 +48,10 @@ static uint64_t count_missing(const struct stream *stream)
     return stream->ship.missing != NULL ? ranges_total(stream->ship.missing) : 0;
 }
 
-static void clear_missing(struct stream *stream, uint64_t first, uint64_t last)
+static void clear_missing(struct stream *stream, uint64_t last)
 {
     if (stream->ship.missing != NULL) {
-        (void) ranges_clear_range(stream->ship.missing, first, last); /* any number */
+        (void) ranges_clear_range(stream->ship.missing, 0, last); /* any number */
         proof_drop_removed(stream, stream->ship.missing);
         if (ranges_count(stream->ship.missing) == 0) {
             ranges_destroy(&stream->ship.missing);
@@ -259,7 +259,7 @@ static void take_gaps(struct stream *stream, const struct ranges *gaps)
     const struct chunks *chunks = stream->logd->chunks;
     struct range gap = {0};
     if (stream->ship.check_after_ms == 0) { /* else more was noted meanwhile */
-        clear_missing(stream, 0, UINT64_MAX);
+        clear_missing(stream, UINT64_MAX);
     }
     for (uint64_t from = 0; ranges_find_from(gaps, from, &gap);) {
         from = gap.first > from ? gap.first : from;
@@ -270,7 +270,7 @@ static void take_gaps(struct stream *stream, const struct ranges *gaps)
         }
         from = end > from ? end : cold_next(chunks, &places, from, gap.last + 1);
     }
-    clear_missing(stream, 0, 0); /* some pieces may have only removed records */
+    clear_missing(stream, 0); /* some pieces may have only removed records */
 }
 
 /* A hollow object can go only if the others with its records are read. Returns true if the proof
@@ -326,7 +326,7 @@ static void end_records(struct auditor *self, const struct proof_result *result)
     RANGE_EACH (range, stream->ship.missing != NULL ? result->readable : NULL) {
         (void) ranges_clear_range(stream->ship.missing, range.first, range.last); /* any number */
     }
-    clear_missing(stream, 0, 0); /* some pieces may have only removed records */
+    clear_missing(stream, 0); /* some pieces may have only removed records */
     if (stream->ship.checked_repairs != self->repairs && stream_may_upload(stream)) {
         stream->ship.checked_repairs = self->repairs;
         stream_mark_unsaved(stream, STREAM_UNSAVED_OFFSETS);
@@ -371,7 +371,7 @@ static bool step(struct auditor *self)
     if (self->stage == IDLE) {
         begin(self, LIST_ENTRY(list_pop_front(&self->streams), struct stream, ship.check_link));
     } else if (!stream_may_check(self->stream)) {
-        clear_missing(self->stream, 0, UINT64_MAX);
+        clear_missing(self->stream, UINT64_MAX);
         end(self, false);
     } else if (result->has_failed) {
         fail(self);
@@ -439,7 +439,7 @@ void auditor_look(struct auditor *self)
     bool is_first = true; /* of the streams that nobody waits for: their requests cost money */
     STREAM_EACH (self->logd, stream) {
         const struct ship_state *ship = &stream->ship;
-        clear_missing(stream, 0, stream_may_check(stream) ? stream->first_offset - 1 : UINT64_MAX);
+        clear_missing(stream, stream_may_check(stream) ? stream->first_offset - 1 : UINT64_MAX);
         if (is_moved && (stream_may_upload(stream) || ship->missing != NULL)) {
             auditor_check(self, stream, self->has_checked ? SHIP_CHECK_NEWEST : SHIP_CHECK_NAMES);
         } else if (is_usable && !ship->is_checking && proof_seeks_blanks(stream)) {

@@ -49,8 +49,7 @@ struct shipper {
 
 static void save_round(struct logd *logd)
 {
-    (void) moment_write(logd->dir_fd, ROUND_FILE,
-                        clocks_real_us(logd)); /* or a round comes early */
+    (void) moment_write(logd->dir_fd, ROUND_FILE, clocks_real_us(logd)); /* or a round is early */
 }
 
 /* Otherwise a node that is restarted each day would never clean the store. */
@@ -123,8 +122,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         auditor_look(self->auditor);
         recaller_look(self->recaller);
     }
-    loop_timer_start(logd->loop, timer,
-                     logd->options.ship_look_ms); /* the turn after it looks for uploads */
+    loop_timer_start(logd->loop, timer, logd->options.ship_look_ms); /* its turn starts uploads */
 }
 
 void shipper_turn(struct shipper *self)

@@ -139,11 +139,9 @@ static void end_pauses(const struct store *self)
 static void take_mark(struct store *self, const struct store_settings_view *settings)
 {
     uint64_t before = self->mark;
-    size_t cursor = 0;
-    struct stream *stream;
     self->mark = settings->has_mark ? settings->mark : before;
-    while (before != 0 && self->mark != before && settings->old_mark == 0 &&
-           (stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    bool is_taken_back = before != 0 && self->mark != before && settings->old_mark == 0;
+    STREAM_EACH_WHILE (self->logd, stream, is_taken_back) {
         if (!stream_is_deleted(stream) && !uuid_is_nil(&stream->shipped.key_id)) {
             stream->ship.has_new_groups = true; /* so the head gets a later time */
             shipper_want_head(self->logd->shipper, stream);
@@ -182,9 +180,8 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
     self->address_hash = hash_bytes(settings.store, 0);
     bool lacked = logd->lacks_store;
     logd->lacks_store = settings.store.size == 0 && logd->options.store_keys.size == 0;
-    if (logd->lacks_store && !lacked) {
-        logd_start_saving(
-            logd); /* removed records wait for no upload: its timer tells the sealer */
+    if (logd->lacks_store && !lacked) { /* removed records wait for no upload: tell the sealer */
+        logd_start_saving(logd);
     }
     /* Only chunks can be uploaded. */
     logd->options.seals = logd->options.seals || settings.store.data != NULL;

@@ -86,11 +86,8 @@ void streams_propose_configs(struct logd *logd)
             list_push_back(&later, node);
         }
     }
-    while (!list_is_empty(&later)) { /* put them back in the same order */
-        node = later.previous;
-        list_remove(node);
-        list_push_front(&logd->configs, node);
-    }
+    list_move_all(&later, &logd->configs); /* those that must wait stay in front */
+    list_take_all(&logd->configs, &later);
 }
 
 uint64_t streams_lost_records(const struct logd *logd)
