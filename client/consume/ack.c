@@ -457,6 +457,22 @@ void consumer_nack(struct rg_consumer *self, const struct nack_item *nack)
 
 /* --- waiting for earlier publishes --- */
 
+/* In strict order, an acknowledgement of `offset` also covers earlier messages. Returns the first
+ * of them that no other acknowledgement covers, but at least `from`. Book's lock held. */
+static uint64_t first_covered(struct rg_consumer *self, uint64_t from, uint64_t offset)
+{
+    if (!consumer_is_cumulative(self)) {
+        return offset;
+    }
+    uint64_t first = max_u64(from, consumer_partition(self, offset).first);
+    struct range acked;
+    tail_merge(&self->acks);
+    while (ranges_find_from(self->acks.acked, first, &acked) && acked.last < offset) {
+        first = acked.last + 1;
+    }
+    return first;
+}
+
 /* `oldest_open` is from publish_oldest_open. Returns whether some acknowledgements still wait. */
 static bool waiting_release(struct rg_consumer *self, uint64_t oldest_open)
 {
@@ -468,7 +484,8 @@ static bool waiting_release(struct rg_consumer *self, uint64_t oldest_open)
     for (uint64_t at = 0; ranges_find_from(book->waiting, at, &run); at = run.last + 1) {
         if (pub->failed_error != 0 && pub->failed_serial < run.value) {
             bool is_own_fault = refusal_of(pub->failed_error, span_of("")) != REFUSAL_WAITS;
-            nack_put(self, &(struct nack_item){run.first, run.last, FAILED_PUBLISH_DELAY_MS,
+            uint64_t first = first_covered(self, at, run.first);
+            nack_put(self, &(struct nack_item){first, run.last, FAILED_PUBLISH_DELAY_MS,
                                                .has_delay = true, .count = is_own_fault,
                                                .reason = mem_strdup(err_name(pub->failed_error))});
         } else if (run.value <= oldest_open) {
@@ -584,73 +601,6 @@ static struct nack_item nack_item_of(uint64_t first, uint64_t last, const struct
         .reject = nack->reject,
         .reason = nack->reason != NULL ? mem_strdup(nack->reason) : NULL,
     };
-}
-
-/* A background rejection gets no answer, and is always sent. The group may have got a dead-letter
- * stream since the consumer attached, so the server is asked before the program gets an error. */
-static const char NO_DEAD_LETTERS[] =
-    "reject needs a group with a dead-letter stream: the message is delivered again";
-
-void reject_note_spec(struct rg_consumer *self, struct span spec)
-{
-    struct group_spec_view group = group_spec_view(spec);
-    /* The group of a gateway may discard what is rejected. */
-    atomic_store(&self->may_reject,
-                 dlq_spec_view(group.dlq).stream.size != 0 || group.gateway.size != 0);
-}
-
-/* Without an answer, what the consumer knows still counts. */
-static bool is_refused(struct rg_consumer *self, const struct call *call)
-{
-    if (call->result == 0 && call->ret_field == RAILGUN__FRAME__BODY_DESCRIBE_OK) {
-        reject_note_spec(self, group_info_view(describe_ok_view(call->ret_body.bytes).group).spec);
-    }
-    return !atomic_load(&self->may_reject);
-}
-
-static void check_done(struct call *call)
-{
-    struct rg_consumer *self = call->ud;
-    if (call->result == 0 && is_refused(self, call) && self->channel.state == CHANNEL_UP) {
-        acks_send(self);
-        channel_cancel(&self->channel);
-        channel_close(&self->channel, ERR_BAD_CONFIG, NO_DEAD_LETTERS);
-    }
-}
-
-static void put_question(const struct rg_consumer *self, struct call *call)
-{
-    call->field = RAILGUN__FRAME__BODY_DESCRIBE;
-    buf_reset(&call->body);
-    VIEW_WRITE(&call->body, describe, .kind = RAILGUN__KIND__KIND_GROUP,
-               .name = span_of(self->stream), .group = span_of(self->group));
-}
-
-/* A rejection was queued. Returns ERR_BAD_CONFIG if the group makes it an ordinary nack. A callback
- * cannot wait for that answer: the consumer then ends with this error. Without the lock. */
-static int reject_check(struct rg_consumer *self)
-{
-    struct rg_client *client = self->client;
-    int result = 0;
-    if (atomic_load(&self->may_reject)) {
-        return 0;
-    }
-    client_lock(client);
-    uint64_t deadline_us = client_request_deadline(client, client_now_us());
-    if (!client_is_io_thread(client)) {
-        struct call call = {0};
-        put_question(self, &call);
-        (void) call_wait(client, &call, deadline_us); /* the call has the result */
-        result = is_refused(self, &call) ? error_note(ERR_BAD_CONFIG, "%s", NO_DEAD_LETTERS) : 0;
-        call_release(&call);
-    } else if (!self->reject_check.is_open && self->channel.state == CHANNEL_UP) {
-        put_question(self, &self->reject_check);
-        self->reject_check.on_done = check_done;
-        self->reject_check.ud = self;
-        call_start(client, &self->reject_check, deadline_us);
-    }
-    client_unlock(client);
-    return result;
 }
 
 int consumer_nack_and_return(struct rg_consumer *consumer, uint64_t first, uint64_t last,

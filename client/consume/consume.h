@@ -289,6 +289,14 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record);
 /* That thread has no record for the program, which is ready for one. Lock held. */
 void consumer_waits(struct rg_consumer *self);
 
+/* --- reject.c --- */
+
+/* Note from a GroupSpec whether the group takes rejections. */
+void reject_note_spec(struct rg_consumer *self, struct span spec);
+/* A rejection was queued. Returns ERR_BAD_CONFIG if the group makes it an ordinary nack. A callback
+ * cannot wait for that answer: the consumer then ends with this error. Without the lock. */
+int reject_check(struct rg_consumer *self);
+
 /* --- ack.c --- */
 
 void acks_init(struct ack_book *self);
@@ -317,8 +325,6 @@ void acks_send(struct rg_consumer *consumer);
 void acks_follow_publishes(struct rg_client *client);
 /* Wait until that has happened for the present acknowledgements. Client's lock held. */
 void acks_await_publishes(struct rg_consumer *consumer);
-/* Note from a GroupSpec whether the group takes rejections. */
-void reject_note_spec(struct rg_consumer *self, struct span spec);
 /* Like acks_send, for all consumers that are due. */
 void consumers_send_acks(struct rg_client *client, uint64_t now_us);
 /* Queue an Ack frame with this body, if it is not empty, and empty it. Client's lock held. */

@@ -83,8 +83,21 @@ export class Hand {
       if (message.state !== "committing") return;
       if (!failure) return this.#ackNow(message);
       const noCount = failure.temporary || failure.outcomeUnknown || failure.code === Code.QUOTA;
-      this.nackAll([message], { delayMs: FAILED_PUBLISH_DELAY_MS, noCount });
+      this.nackAll(this.#coveredBy(message), { delayMs: FAILED_PUBLISH_DELAY_MS, noCount });
     });
+  }
+
+  /** In strict order, an ack also covers the earlier messages that no other ack covers. */
+  #coveredBy(message: Message): Message[] {
+    if (!this.owner.isStrict() || this.isTransactional) return [message];
+    let covered: Message[] = [];
+    for (const earlier of this.held.list()) {
+      if (earlier === message) break;
+      if (earlier.partition !== message.partition) continue;
+      if (earlier.state === "held") covered.push(earlier);
+      else covered = [];
+    }
+    return [...covered, message];
   }
 
   get mustWait(): boolean {

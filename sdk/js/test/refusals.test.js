@@ -107,3 +107,19 @@ for (const sync of [false, true]) {
     assert.equal((await (await jobs.consume({ group: "g" })).next())?.offset, 2n);
   });
 }
+
+test("a failed publish gives back all that the ack covers", async (t) => {
+  const client = await clientFor(t, node.address);
+  const jobs = await client.ensureStream("jobs-strict");
+  const results = await client.ensureStream("results-strict");
+  await jobs.publishBatch(["a", "b", "c"]);
+  node.adminctl("stream", "freeze", results.name);
+  const consumer = await jobs.consume({ group: "g", mode: "exclusive" });
+  const [first, , last] = [await consumer.next(), await consumer.next(), await consumer.next()];
+  first?.ack();
+  const refused = assert.rejects(results.publish("result of b and c"), { codeName: "READ_ONLY" });
+  last?.ack();
+  await refused;
+  assert.equal((await consumer.next())?.offset, 2n);
+  assert.equal((await consumer.next())?.offset, 3n);
+});

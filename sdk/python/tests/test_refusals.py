@@ -90,3 +90,21 @@ def test_an_ack_counts_after_a_failure_that_the_program_has_seen(node: Node, cli
             results.publish_async("result").result()
         stream.publish_async("next")
         consumer.ack_sync(job)
+
+
+def test_a_failed_publish_gives_back_all_that_the_ack_covers(node: Node, client: Client,
+                                                             stream: Stream) -> None:
+    results = client.ensure_stream(stream.name + "-results")
+    for job in "abc":
+        stream.publish(job)
+    node.adminctl("stream", "freeze", results.name)
+    with stream.consume("g", mode="exclusive") as consumer:
+        jobs = [next(consumer) for _ in range(3)]
+        jobs[0].ack()
+        with node.hung():
+            receipt = results.publish_async("result of b and c")
+            jobs[2].ack()
+        with pytest.raises(railgun.Error, match="READ_ONLY"):
+            receipt.result()
+        assert next(consumer).offset == 2
+        assert next(consumer).offset == 3
