@@ -7,7 +7,6 @@
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/gateways/amqp_names.h"
-#include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 
 enum {

@@ -2,7 +2,6 @@
 #include <inttypes.h>
 
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
 #include "copier/copy.h"
 
 /* The records that the source writes by itself are no split. */

@@ -3,8 +3,6 @@
  * because a router that is busy for too long looks dead. */
 #include "routerd/router.h"
 
-#include <stdio.h>
-
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

@@ -11,7 +11,6 @@
 #include "common/gateways/amqp_queue.h"
 #include "common/gateways/amqp_show.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/hold.h"
 
 #include "adminctl/backup/routing.h"

@@ -59,9 +59,8 @@ struct span name_path(struct span namespace_, struct span name, uint8_t room[NAM
 /* Returns the size of the namespace, or 0 if the path has none. */
 static size_t name_path_split(struct span path)
 {
-    const uint8_t *slash =
-        path.size != 0 ? (const uint8_t *) memchr(path.data, '/', path.size) : NULL;
-    return slash != NULL ? (size_t) (slash - path.data) : 0;
+    size_t slash = span_find(path, '/');
+    return slash < path.size ? slash : 0;
 }
 
 struct span name_path_namespace(struct span path)

@@ -10,6 +10,7 @@
 #include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/show/words.h"
 
 enum { NUMBER_TEXT_MAX = 40 };
 
@@ -155,20 +156,11 @@ static struct amqp_value value_of_word(struct span word, uint8_t room[8])
 
 /* --- writing --- */
 
-/* The size of the first character; 0 if it must be written as \xNN. */
-static size_t printable_size(struct span text)
-{
-    size_t size = utf8_size(text);
-    bool is_control = text.data[0] < ' ' || text.data[0] == 0x7f ||
-                      (size == 2 && text.data[0] == 0xc2 && text.data[1] < 0xa0);
-    return is_control ? 0 : size;
-}
-
 static void put_quoted(struct buf *out, struct span word)
 {
     buf_append_byte(out, '"');
     for (size_t size; word.size != 0; word = span_after(word, size != 0 ? size : 1)) {
-        size = printable_size(word);
+        size = words_plain_size(word);
         if (size == 0) {
             buf_printf(out, "\\x%02x", word.data[0]);
         } else {
@@ -187,8 +179,8 @@ static bool ends_word(uint8_t byte)
 void amqp_text_put_word(struct buf *out, struct span word)
 {
     struct span rest = word;
-    while (rest.size != 0 && !ends_word(rest.data[0]) && printable_size(rest) != 0) {
-        rest = span_after(rest, printable_size(rest));
+    while (rest.size != 0 && !ends_word(rest.data[0]) && words_plain_size(rest) != 0) {
+        rest = span_after(rest, words_plain_size(rest));
     }
     if (word.size == 0 || rest.size != 0) {
         put_quoted(out, word);

@@ -380,7 +380,7 @@ bool core_turn(struct core *self)
 
 /* --- what the owner asks for --- */
 
-static bool is_busy(const struct core *self)
+bool core_is_busy(const struct core *self)
 {
     return self->raft == NULL || self->begin_wseq != 0 || self->write_left != 0;
 }
@@ -398,7 +398,7 @@ int core_propose(struct core *self, const struct journal_entry *entry, uint64_t 
     const struct replica_set *set = self->replica->set;
     struct raft_entry proposed = {.bytes = (uint32_t) entry->payload.bytes.size};
     struct raft_trail_note note = {entry->base, entry->ts_us, entry->count, entry->kind};
-    if (is_busy(self) || self->will_lead ||
+    if (core_is_busy(self) || self->will_lead ||
         (raft_state_of(self->raft) == RAFT_LEADER && self->leads == 0)) {
         return ERR_AGAIN;
     }
@@ -606,7 +606,7 @@ int replica_set_members(struct replica *self, const struct raft_members *target)
 {
     struct core *core = self->core;
     struct raft_members now;
-    if (core == NULL || is_busy(core)) {
+    if (core == NULL || core_is_busy(core)) {
         return ERR_AGAIN;
     }
     if (core->leads == 0) {
@@ -645,7 +645,7 @@ int replica_set_members(struct replica *self, const struct raft_members *target)
 
 int replica_transfer(struct replica *self, struct raft_id to)
 {
-    if (self->core == NULL || is_busy(self->core)) {
+    if (self->core == NULL || core_is_busy(self->core)) {
         return ERR_AGAIN;
     }
     if (self->core->leads != 0 && !raft_id_equal(to, self->core->id) &&
@@ -731,7 +731,7 @@ int core_restart(struct core *self, const struct replica_hard *base)
 int replica_restore(struct replica *self, const struct replica_hard *base)
 {
     struct core *core = self->core;
-    if (core == NULL || is_busy(core)) {
+    if (core == NULL || core_is_busy(core)) {
         return ERR_AGAIN;
     }
     const struct raft_trail_entry *own = raft_trail_at(&core->trail, base->commit);

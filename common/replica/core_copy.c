@@ -15,11 +15,6 @@ struct core_copy {
     struct journal_entry entry; /* with a reference to its payload */
 };
 
-static bool is_busy(const struct core *self)
-{
-    return self->raft == NULL || self->begin_wseq != 0 || self->write_left != 0;
-}
-
 uint64_t replica_copy_begin(struct replica *self, uint64_t applied)
 {
     struct core *core = self->core;
@@ -105,7 +100,7 @@ int replica_copy(struct replica *self, const struct journal_entry *entry)
 {
     struct core *core = self->core;
     struct raft_members members;
-    if (is_busy(core)) {
+    if (core_is_busy(core)) {
         return ERR_AGAIN;
     }
     struct replica_hard *copied = &core->copied;
@@ -174,7 +169,7 @@ int replica_copy_end(struct replica *self, bool is_complete)
     if (core->must_load) {
         return 0;
     }
-    if (is_busy(core) || !list_is_empty(&core->copies)) {
+    if (core_is_busy(core) || !list_is_empty(&core->copies)) {
         return ERR_AGAIN;
     }
     if (core->copy_has_gap && !is_complete) { /* the copy is void: the next own entry replaces it */

@@ -189,6 +189,8 @@ void core_tell(struct core *self);
 /* core_disk.c */
 /* Write the hard state, with what is committed now. Returns 0, or an error of journal_append. */
 int core_write_hard(struct core *self, uint64_t *ret_wseq);
+/* Has Raft yet to begin, or to finish a write? */
+bool core_is_busy(const struct core *self);
 /* Continue the core's write. Returns false if the journal is busy. */
 bool core_write(struct core *self);
 void core_done(struct core *self, const struct journal_done *done);

@@ -11,7 +11,6 @@
 #include <netinet/tcp.h>
 #include <pwd.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -3,7 +3,6 @@
 #include "common/run/aws_address.h"
 
 #include <ctype.h>
-#include <strings.h>
 
 #include "common/base/str.h"
 #include "common/run/aws_file.h"

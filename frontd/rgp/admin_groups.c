@@ -10,7 +10,6 @@
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 
 #include "frontd/rgp/list_topics.h"
 

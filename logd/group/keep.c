@@ -5,6 +5,7 @@
 #include "common/wire/fields.h"
 #include "logd/group/private.h"
 #include "logd/group/txn.h"
+#include "logd/group/patch.h"
 
 enum { HOLDERS_WAITING_BYTES = 4 << 20 };
 
@@ -17,19 +18,6 @@ void group_note_holder(struct group *self, struct span holder)
 bool group_holders_are_backed_up(const struct group *self)
 {
     return self->holders_new.size >= HOLDERS_WAITING_BYTES;
-}
-
-/* Find the first part of *rest that is in the map, and move *rest behind it. */
-static bool next_in(const struct ranges *map, struct range *rest, struct range *ret_part)
-{
-    if (rest->first > rest->last || !ranges_find_from(map, rest->first, ret_part) ||
-        ret_part->first > rest->last) {
-        return false;
-    }
-    ret_part->first = max_u64(ret_part->first, rest->first);
-    ret_part->last = min_u64(ret_part->last, rest->last);
-    rest->first = ret_part->last + 1;
-    return true;
 }
 
 /* --- a new leader --- */
@@ -49,7 +37,7 @@ void group_restore_held(struct group *self, struct group_member *member, uint64_
                         uint64_t last)
 {
     struct range rest = {.first = first, .last = last};
-    for (struct range part; next_in(self->ready, &rest, &part);) {
+    for (struct range part; patch_next_run(self->ready, &rest, &part);) {
         if (group_tries_at(self, part.first, part.last, &part.last).attempt == 0) {
             group_count_try(self, part.first, part.last, 1, 0);
         }
@@ -97,7 +85,7 @@ static void take_from_absent(struct group *self, const struct group_member *memb
     MEMBER_EACH (self, other) {
         struct range rest = run;
         for (struct range part;
-             other != member && other->is_away && next_in(other->held, &rest, &part);) {
+             other != member && other->is_away && patch_next_run(other->held, &rest, &part);) {
             group_give_back(self, other, part.first, part.last, false, 0);
         }
     }
@@ -107,7 +95,7 @@ static void take_from_absent(struct group *self, const struct group_member *memb
  * again then, in their order. Only the scan can tell. */
 static void believe_keyed_done(struct group *self, struct group_member *member, struct range rest)
 {
-    for (struct range part; next_in(self->ready, &rest, &part); rest.first = part.last + 1) {
+    for (struct range part; patch_next_run(self->ready, &rest, &part); rest.first = part.last + 1) {
         if (group_tries_at(self, part.first, part.last, &part.last).attempt != 0) {
             group_restore_held(self, member, part.first, part.last);
         } else {
@@ -121,7 +109,7 @@ static void believe(struct group *self, struct group_member *member, const struc
                     uint64_t end, bool is_at_work)
 {
     struct range rest = {.first = self->floor + 1, .last = end - 1};
-    for (struct range run; next_in(named, &rest, &run);) {
+    for (struct range run; patch_next_run(named, &rest, &run);) {
         cursor_catch_up(self, run.last);
         if (is_at_work && !holds_all(member, run)) {
             take_from_absent(self, member, run);
@@ -171,7 +159,7 @@ static void settle_done(struct group *self, struct group_member *member, const s
 {
     RANGE_EACH (run, done) {
         struct range rest = run;
-        for (struct range part; next_in(member->held, &rest, &part);) {
+        for (struct range part; patch_next_run(member->held, &rest, &part);) {
             if (!group_is_reopened(self, part.first, part.last, &part.last)) {
                 ranges_set(self->acked_new, part.first, part.last, 0);
                 group_txn_take(self, member, part.first, part.last);
@@ -185,7 +173,8 @@ static void settle_done(struct group *self, struct group_member *member, const s
 static void hold_only(struct group *self, struct group_member *member, const struct ranges *named)
 {
     struct range rest = {.first = 1, .last = GROUP_OFFSET_MAX};
-    for (struct range part; next_in(member->held, &rest, &part); rest.first = part.last + 1) {
+    for (struct range part; patch_next_run(member->held, &rest, &part);
+         rest.first = part.last + 1) {
         struct range next;
         bool has_next = ranges_find_from(named, part.first, &next);
         if (has_next && next.first <= part.first) {
@@ -206,7 +195,7 @@ static bool has_stale_copy(const struct group *self, const struct group_member *
     uint64_t behind = group_passed_from(self);
     struct range rest = {.first = group_floor(self) + 1, .last = GROUP_OFFSET_MAX};
     struct range known;
-    for (struct range run; next_in(named, &rest, &run); rest.first = known.last + 1) {
+    for (struct range run; patch_next_run(named, &rest, &run); rest.first = known.last + 1) {
         if (!ranges_find(member->held, run.first, &known) &&
             (run.last >= behind || !ranges_find(self->acked, run.first, &known))) {
             return true;

@@ -5,8 +5,7 @@
 #include "common/base/minmax.h"
 #include "logd/group/dead_list.h"
 
-/* Get the next part of `map` in the window, which then begins after that part. */
-static bool next_run(const struct ranges *map, struct range *window, struct range *ret_run)
+bool patch_next_run(const struct ranges *map, struct range *window, struct range *ret_run)
 {
     if (map == NULL || window->first > window->last ||
         !ranges_find_from(map, window->first, ret_run) || ret_run->first > window->last) {
@@ -37,7 +36,7 @@ static bool next_letters(const struct dead_list *list, struct range *window,
 static void take_map(struct ranges *map, const struct ranges *other, struct range window)
 {
     ranges_clear_range(map, window.first, window.last);
-    for (struct range run; next_run(other, &window, &run);) {
+    for (struct range run; patch_next_run(other, &window, &run);) {
         ranges_set(map, run.first, run.last, run.value);
     }
 }
@@ -57,7 +56,7 @@ static void take_acks(struct group_state *self, const struct group_state *other,
     if (window.first <= other->floor) {
         group_state_ack(self, window.first, min_u64(window.last, other->floor));
     }
-    for (struct range run; next_run(other->acked, &window, &run);) {
+    for (struct range run; patch_next_run(other->acked, &window, &run);) {
         group_state_ack(self, run.first, run.last);
     }
 }

@@ -2,8 +2,6 @@
  * rules. */
 #include "raftd/catalog/items.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"

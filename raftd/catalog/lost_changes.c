@@ -2,8 +2,6 @@
  * was applied. */
 #include "raftd/catalog/lost_changes.h"
 
-#include <inttypes.h>
-
 #include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/wire/catalog.view.h"

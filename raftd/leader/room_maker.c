@@ -3,8 +3,6 @@
  * proposed for ever. */
 #include "raftd/leader/room_maker.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/run/log.h"

@@ -2,13 +2,11 @@
 #include "tierd/store/role_source.h"
 
 #include <arpa/inet.h>
-#include <ctype.h>
 #include <curl/curl.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>
 #include <jansson.h>
-#include <time.h>
 
 #include "common/base/err.h"
 #include "common/base/str.h"

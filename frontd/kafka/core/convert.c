@@ -4,7 +4,6 @@
 
 #include "common/base/minmax.h"
 #include "common/gateways/kafka_size.h"
-#include "common/wire/fields.h"
 #include "common/wire/record_size.h"
 
 #include "frontd/kafka/core/codec.h"

@@ -2,8 +2,6 @@
  * start offset is the floor of the native group. Must never change a group of another type. */
 #include "frontd/kafka/share/share.h"
 
-#include "common/wire/fields.h"
-
 #include "frontd/kafka/core/epochs.h"
 #include "frontd/kafka/groups/group_settings.h"
 

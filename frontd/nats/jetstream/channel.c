@@ -1,8 +1,6 @@
 /* channel: opens and closes the channel of a member, and ends the member. See member.h. */
 #include "frontd/nats/jetstream/member.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
