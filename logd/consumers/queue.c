@@ -60,6 +60,7 @@ void queue_created(struct hosted *hosted)
         stream_repairs(hosted->groups->stream) == 0) {
         queue->maybe_seen_below = 0;
         queue->gathers_until_ms = 0;
+        queue->unused_until_ms = groups_now_ms(hosted->groups) + GATHER_MS;
         inactive_await_nobody(hosted->groups, group_replicated(hosted->group)->id);
         groups_touched(hosted->groups, hosted);
     }
@@ -178,6 +179,7 @@ void queue_joined(struct member *member, const struct log_attach_view *ask)
     if (queue_of_group(member->hosted) == NULL) {
         return;
     }
+    member->groups->queue->unused_until_ms = 0;
     role->is_passive = ask->passive;
     role->is_sole = ask->sole;
     if (role->rank == 0) {

@@ -27,6 +27,7 @@ struct queue {
     bool is_resting;           /* the log says that it has all deliveries */
     uint64_t woken_index;      /* deliveries wait for the entry that takes this back */
     uint64_t gathers_until_ms; /* members that the log lacks may return until then */
+    uint64_t unused_until_ms;  /* a new queue awaits its first member until then */
     bool has_chosen;           /* no member has changed since the active one was chosen */
     uint64_t offered_end;      /* no limit applies from here on: a member may take these at once */
     bool doubts_count;         /* some records that count as waiting were removed */

@@ -132,12 +132,19 @@ static bool are_all_away(const struct hosted *hosted)
     return hosted->away_count != 0 && hosted->away_count == group_member_count(hosted->group);
 }
 
+/* May a member be on its way who would make this END fail? The creator of a new queue joins only a
+ * moment later. If rivals for an exclusive queue ended it first, none of them would ever get it. */
+static bool may_lack_members(struct groups *self, const struct group_control_view *ask)
+{
+    uint64_t now_ms = groups_now_ms(self);
+    return (ask->if_no_members && now_ms < self->queue->unused_until_ms) ||
+           ((ask->if_no_consumers || ask->if_no_members) && now_ms < self->queue->gathers_until_ms);
+}
+
 bool queue_end_must_wait(struct groups *self, const struct group_control_view *ask)
 {
-    bool may_lack_members = (ask->if_no_consumers || ask->if_no_members) &&
-                            groups_now_ms(self) < self->queue->gathers_until_ms;
-    return why_kept(self, ask) == NULL &&
-           (may_lack_members || self->attach_count != 0 || !may_end(self, ask->accept_loss));
+    return why_kept(self, ask) == NULL && (may_lack_members(self, ask) || self->attach_count != 0 ||
+                                           !may_end(self, ask->accept_loss));
 }
 
 void queue_control(struct groups *self, const struct group_control_view *ask, uint64_t ticket,
@@ -157,9 +164,13 @@ void queue_control(struct groups *self, const struct group_control_view *ask, ui
         error = discard(self);
     } else if (error == 0 && !is_repeated) {
         why = why_kept(self, ask);
-        error = why == NULL                         ? end(self, ask->accept_loss)
-                : are_all_away(self->queue->hosted) ? ERR_AGAIN
-                                                    : ERR_FENCED;
+        if (why != NULL) {
+            error = are_all_away(self->queue->hosted) ? ERR_AGAIN : ERR_FENCED;
+        } else if (ask->if_no_members && may_lack_members(self, ask)) {
+            error = ERR_AGAIN; /* it came before the group's position, so it has not waited */
+        } else {
+            error = end(self, ask->accept_loss);
+        }
     }
     if (error != 0) {
         groups_refuse(self, ticket, error, why);

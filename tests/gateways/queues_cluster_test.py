@@ -70,6 +70,7 @@ def test_the_next_leader_finishes_the_end(cluster: Cluster) -> None:
     leader = away_from_leader(cluster, queue)
     dead: Fields = {"kind": "STREAM", "name": f"{queue.name}-dead"}
     queue.call("delete", **dead)
+    queue.call("cancel", queue.join(passive=True))  # or the END would await a first member
     queue.publish({"ttl_ms": 1})
     assert queue.control("END", if_none_ready=True, if_no_members=True) == (0, 0, 0)
     with cluster.kill(leader):

@@ -4,7 +4,7 @@ import random
 import signal
 
 from gateway_node import SEED, Node, main, wait_for
-from queue_client import Queue, counts_of, offsets_in
+from queue_client import Queue, counts_of, error_of, offsets_in
 from rights_native import ERRORS, Fields, decode
 
 
@@ -199,6 +199,20 @@ def test_a_queue_ends_on_its_conditions_and_works_after_an_undelete(node: Node) 
     node.adminctl("stream", "undelete", queue.name)
     queue.publish()
     assert queue.pull(queue.join()) == [1, 2]
+
+
+def test_a_new_queue_awaits_its_first_member_before_it_ends_for_lack_of_one(node: Node) -> None:
+    unused, queue = Queue(node), Queue(node)
+    for each in unused, queue:
+        each.publish()
+        assert each.counts() == (1, 0, 0)  # the group has its position
+    queue.send("group_control", queue.of_group(op="END", if_no_members=True), corr=999)
+    queue.join(passive=True)
+    while not (answers := [each for each in queue.frames[0] if each.get("corr") == 999]):
+        queue.receive()
+    assert error_of(answers[0]).startswith("FENCED")
+    assert unused.control("END", if_no_members=True) == (1, 0, 0)
+    wait_for(unused.is_deleted)
 
 
 def test_a_publish_and_the_end_of_an_empty_queue_never_both_succeed(node: Node) -> None:
