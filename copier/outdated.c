@@ -1,10 +1,12 @@
-/* outdated: deals with a copy that stands in the way of a new stream of the source. Must never
- * delete what the source has lost by accident. */
+/* outdated: handles an old copy that blocks the copy of a new stream, because both have the same
+ * name or overlapping subjects. Must never delete records that the source has lost by accident. */
 #include "common/gateways/jet_config.h"
 #include "common/run/log.h"
 #include "copier/copy.h"
 
-/* Has the source ended the copied stream on purpose? */
+/* Find out whether the source has ended the copied stream on purpose: the stream was deleted, or
+ * NATS kept it only in memory. If the new stream was restored, the answer is no. Returns 0 or an
+ * error. */
 static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
 {
     const struct mirror *mirror = self->mirror;
@@ -31,14 +33,17 @@ static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
 void outdated_renew(struct copy *self)
 {
     const struct mirror *mirror = self->mirror;
-    if (self->info.diverged) { /* whatever the source has deleted since, it was not all of this */
+    /* Keep a copy that is already marked as diverged. Its records differ from those of any stream
+     * that the source has deleted since. */
+    if (self->info.diverged) {
         return;
     }
-    /* Without records, a copy from Railgun still has message IDs and lists of dead letters. */
+    /* An empty copy may be deleted without asking the source. But a copy from Railgun must never
+     * have had records: otherwise it still has message IDs and lists of dead letters. */
     bool may_go =
         self->sight.empty_end == self->next && (self->next == 1 || !mirror->type->has_pipelines);
     if (!may_go && ask_if_ended(self, &may_go) != 0) {
-        self->has_diverged = false;
+        self->has_diverged = false; /* a later turn decides */
         return;
     }
     if (!may_go) {
@@ -51,6 +56,7 @@ void outdated_renew(struct copy *self)
     }
 }
 
+/* Can a subject match both of these StreamSpecs? */
 static bool share_subjects(struct span spec, struct span other_spec)
 {
     struct span others = stream_spec_view(other_spec).subjects;

@@ -17,12 +17,14 @@ enum {
     REPLY_GRACES = 10,
 };
 
+/* The state of one pass over all clients. */
 struct look {
     bool awaits_replies;
     bool is_grace_over; /* for all clients so far */
 };
 
-/* A client that asks itself may never pause, and stays for these requests anyway. */
+/* Must the client still answer a request of another client? Its requests to itself do not count:
+ * they may never pause, and the client stays for them anyway. */
 static bool owes_reply(const struct session *session)
 {
     const struct asked_set *local = responses_asked(session->frontd->responses);
@@ -35,6 +37,7 @@ static bool owes_reply(const struct session *session)
     return false;
 }
 
+/* Take one client through steps 2 to 4 of drain.h, as far as they are due. */
 static void look_at_client(void *ud, struct conn *conn)
 {
     struct look *look = ud;
@@ -71,7 +74,8 @@ static void close_doors(struct frontd *frontd)
     listener_close(&frontd->socket);
 }
 
-/* Without subscribers here, no request elsewhere needs to wait for one. */
+/* Tell the other frontds to send no more requests. That is needless if this frontd has no
+ * subscribers. */
 static void tell_neighbours(const struct frontd *frontd)
 {
     if (subscriptions_count(frontd->subscriptions).count != 0) {
@@ -79,6 +83,7 @@ static void tell_neighbours(const struct frontd *frontd)
     }
 }
 
+/* Look at all clients, every LOOK_MS, until the last one is gone. Then end the drain. */
 static void drain_look(struct wheel_timer *timer, void *ud)
 {
     struct frontd *frontd = ud;

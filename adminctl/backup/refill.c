@@ -23,13 +23,14 @@ enum {
     PAUSES_MAX = 1200,
 };
 
-/* Append the fields of a Restore with the part of the piece that the server lacks. */
+/* Append the fields of a Restore with the part of the piece that the server lacks. `skips` gets the
+ * number of blank offsets before each record, and `times` a mark wherever the time changes. */
 static void put_rest(const struct refill *self, struct buf *request)
 {
     const struct chunk_batch *batches = (const void *) self->batches.data;
     LOCAL_BUF(records);
     uint32_t count = 0;
-    uint32_t skips = 0; /* how many of these numbers are written */
+    uint32_t skips = 0; /* how many entries of Restore.skips are written */
     uint64_t blank = 0;
     uint64_t ts_us = 0;
     size_t total = self->batches.size / sizeof(*batches);
@@ -55,8 +56,8 @@ static void put_rest(const struct refill *self, struct buf *request)
     pb_append_bytes(request, RESTORE__BATCH, buf_span(&records));
 }
 
-/* The server may take only the first records of a request, or none while an earlier request is in
- * flight. The others are sent again. */
+/* Send the piece until the server has all of it, and empty the piece. The server may take only the
+ * first records of a request, or none while an earlier request is in flight. */
 static void send_piece(struct refill *self)
 {
     for (unsigned pauses = 0; self->result == 0 && self->next < self->end;) {

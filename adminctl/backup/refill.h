@@ -1,4 +1,5 @@
-/* refill: sends records and blanks to a stream that is being restored (rebuild.h), in pieces. */
+/* refill: sends records to a stream that is being restored (rebuild.h). It collects them into
+ * pieces of about 1 MiB. A *blank* is a range of offsets whose records were removed. */
 #ifndef ADMINCTL_BACKUP_REFILL_H
 #define ADMINCTL_BACKUP_REFILL_H
 
@@ -6,7 +7,7 @@
 
 struct ctl;
 
-/* Set the first four fields. */
+/* The caller sets the first four fields, and zeroes the others. */
 struct refill {
     struct ctl *ctl;
     const char *name;

@@ -26,6 +26,7 @@ struct amqp_declared routing_queue_of(const struct backup *backup, struct buf *p
 
 /* --- saving --- */
 
+/* Add to the backup those of `exchanges`, a ListOk, that its stream needs. */
 static void keep_related(struct backup *backup, struct span exchanges)
 {
     LOCAL_BUF(packed);
@@ -109,7 +110,7 @@ int routing_restore(struct ctl *ctl, const struct backup *backup)
     return result;
 }
 
-/* Its dead letters name the queue. */
+/* Put the new name into the note that the queue's group adds to its dead letters. */
 static void rename_in_note(struct backup *backup, const char *stream)
 {
     LOCAL_BUF(packed);

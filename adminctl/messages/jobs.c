@@ -22,6 +22,7 @@
 
 enum { LOOK_MS = 100, START_AGAIN_MS = 1000 };
 
+/* A job, with its command and the copy of its message. */
 struct place {
     struct job job;
     struct list of_jobs;
@@ -82,7 +83,8 @@ struct jobs *jobs_new(struct member *member, struct jobs_options options)
 
 /* --- ending --- */
 
-/* Kills the command if it still runs. Does not wait for it, because it may hang in the kernel. */
+/* Give a running job its outcome, and kill its command. Does not wait for the command, which may
+ * hang in the kernel. */
 static void end(struct place *place, enum job_outcome outcome, const char *reason)
 {
     if (place->job.outcome != JOB_RUNNING) {
@@ -99,6 +101,7 @@ static void end(struct place *place, enum job_outcome outcome, const char *reaso
     place->job.outcome = outcome;
 }
 
+/* End a job whose command has exited, by the command's exit status and output. */
 static void judge(struct place *place)
 {
     const struct exec *exec = &place->exec;
@@ -163,7 +166,8 @@ static struct place *find_ended(struct jobs *self)
     return NULL;
 }
 
-/* These messages are delivered again, so their commands must not run on. */
+/* Kill the commands for the offsets from `first` to `last`, and mark their jobs as stale. These
+ * messages are delivered again. */
 static void interrupt(struct jobs *self, uint64_t first, uint64_t last, const char *why)
 {
     LIST_EACH (struct place, place, &self->places, of_jobs) {
@@ -181,7 +185,8 @@ static void interrupt(struct jobs *self, uint64_t first, uint64_t last, const ch
     }
 }
 
-/* If we are killed before the commands end, the group then knows that this was no crash. */
+/* Tell the group that this member is leaving, and interrupt all jobs when the drain is over. If
+ * adminctl is killed meanwhile, the group knows that no message has crashed it. */
 static void drain(struct jobs *self)
 {
     struct rg_record none;
@@ -221,7 +226,7 @@ void jobs_destroy(struct jobs **self)
 
 /* --- beginning --- */
 
-/* The copy ends with a NUL. */
+/* Copy the bytes into `copy`, with a NUL after them, and let `bytes` point there. */
 static void keep(struct buf *copy, struct rg_bytes *bytes)
 {
     buf_set(copy, span_make(bytes->data, bytes->size));
@@ -264,7 +269,7 @@ static void start(struct jobs *self, struct place *place)
     }
 }
 
-/* The oldest job that is ordered with this message, and not void; or NULL. */
+/* Return the oldest job that is not stale, and shares a strict order with this offset; or NULL. */
 static struct place *find_in_order(struct jobs *self, uint64_t offset)
 {
     struct rg_consumer *consumer = self->member->consumer;
@@ -277,8 +282,8 @@ static struct place *find_in_order(struct jobs *self, uint64_t offset)
     return NULL;
 }
 
-/* The caller has settled this job. Start the next one that waits for it. After a nack, those come
- * again anyway. */
+/* Start the job that waits for the job which the caller has settled. After a nack, interrupt the
+ * waiting jobs instead, because their messages come again. */
 static void start_successor(struct jobs *self, const struct job *settled)
 {
     struct place *next = NULL;
@@ -295,7 +300,7 @@ static void start_successor(struct jobs *self, const struct job *settled)
     }
 }
 
-/* Returns whether a job has begun. */
+/* Take the next message, and start or queue its job. Returns false if there was no message. */
 static bool begin(struct jobs *self)
 {
     const struct member *member = self->member;

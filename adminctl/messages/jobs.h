@@ -32,7 +32,8 @@ struct job {
 
 struct jobs;
 
-/* The member has joined its group. From now on, nobody else may have child processes. */
+/* Call it when the member has joined its group. The rest of the program must then start no child
+ * processes, because jobs_next reaps them all. */
 struct jobs *jobs_new(struct member *member, struct jobs_options options);
 /* Kills the commands that still run. */
 void jobs_destroy(struct jobs **self);
@@ -40,11 +41,11 @@ void jobs_destroy(struct jobs **self);
 /* Begin jobs until `wanted` run, and wait a short time for one to end. The job is valid until the
  * next call. Returns 0, RG_ERR_AGAIN, or the consumer's error when no job is left. */
 int jobs_next(struct jobs *self, uint64_t wanted, const struct job **ret_job);
-/* Has jobs_next still some to return? */
+/* Is there a job that jobs_next has not returned yet? */
 bool jobs_are_running(const struct jobs *self);
 /* Begin no job for this long. The idle time begins again. */
 void jobs_pause(struct jobs *self, uint64_t pause_ms);
-/* Has it had no job, and asked in vain, for the member's idle_ms? */
+/* Has the member had no job, and asked for one in vain, for its idle_ms? */
 bool jobs_are_idle(const struct jobs *self);
 
 #endif

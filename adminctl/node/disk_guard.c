@@ -22,23 +22,27 @@ enum { SHARE_MS = 2000, READ_MS = 5000, FAILED_READS_MAX = 3, BLOCK_BYTES = 4096
 
 /* --- its own disk --- */
 
-/* After a failed call. A lack of memory or rights says nothing about the disk. */
+/* Judge errno after a failed call: may the disk still be there? A lack of memory or rights says
+ * nothing about the disk. */
 static bool may_be_there(void)
 {
     return errno != ENOENT && errno != ENOTDIR && !node_is_disk_error(errno);
 }
 
+/* Is the node's folder still the one that the first look has found? */
 static bool has_folder(struct disk_guard *self)
 {
     struct stat now;
     if (stat(self->dir, &now) != 0) {
-        return errno != ENOENT && errno != ENOTDIR; /* the reader finds out whether others last */
+        return errno != ENOENT && errno != ENOTDIR; /* the reader thread judges other errors */
     }
     self->folder = self->folder.st_mode != 0 ? self->folder : now;
     return now.st_dev == self->folder.st_dev && now.st_ino == self->folder.st_ino;
 }
 
-/* A folder gets its mark with the machine's second disk, perhaps while its node runs. */
+/* Does the folder still have its mark, the file that names the disk? True if it never had one.
+ * Remembers a new mark: a folder gets it with the machine's second disk, perhaps while its node
+ * runs. */
 static bool keeps_mark(struct disk_guard *self)
 {
     struct stat now;
@@ -61,14 +65,15 @@ static bool keeps_mark(struct disk_guard *self)
     return true;
 }
 
-/* The thread may outlive the guard, because nobody can wait for it. */
+/* The reader thread's state. It is static, because a thread that hangs may outlive the guard. */
 static struct {
     char dir[NODE_PATH_MAX];
     atomic_bool has_begun;
     atomic_bool has_failed;
 } reader;
 
-/* The cache would hide a dead disk, but not all file systems can read past it. */
+/* Does the disk answer a read? O_DIRECT bypasses the cache, which would hide a dead disk. Not all
+ * file systems support it, so node_is_unreadable looks, too. */
 static bool can_read(const char *dir)
 {
     _Alignas(BLOCK_BYTES) char block[BLOCK_BYTES];
@@ -77,7 +82,8 @@ static bool can_read(const char *dir)
     return !has_failed && !node_is_unreadable(dir);
 }
 
-/* Takes no lock and no memory, because the supervisor forks. */
+/* The reader thread: read from the disk until FAILED_READS_MAX reads in a row have failed. Takes no
+ * lock and allocates no memory, because the supervisor forks. */
 static void *read_until_failed(void *ud)
 {
     atomic_store(&reader.has_begun, true);
@@ -105,7 +111,8 @@ bool disk_guard_look(struct disk_guard *self)
 
 /* --- the other disks --- */
 
-/* Returns false if the disk is there, but keeps its old configuration. */
+/* In a helper process: copy the first disk's configuration to `disk`, and send its supervisor the
+ * signal, unless that is 0. Returns false if the disk is there, but keeps its old configuration. */
 static bool help(const struct disk *first, const struct disk *disk, int signal_number)
 {
     LOCAL_BUF(problem);

@@ -30,7 +30,8 @@ bool disk_guard_look(struct disk_guard *self);
 void disk_guard_tend(struct disk_guard *self);
 /* Call it for each child process that has ended. */
 void disk_guard_on_exit(struct disk_guard *self, pid_t pid, int status);
-/* Pass SIGHUP or SIGTERM on to their supervisors. Does not wait. */
+/* Pass SIGHUP or SIGTERM on to the supervisors of the machine's other disks; 0: only copy the
+ * configuration to them. Does not wait. */
 void disk_guard_pass_on(struct disk_guard *self, int signal_number);
 
 #endif

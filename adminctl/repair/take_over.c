@@ -178,8 +178,9 @@ static int take_newer(struct taking *self, const Railgun__StoreRestored *restore
     return result;
 }
 
-/* A former owner that still runs uploads until it next reads the object `owner`. Its text there
- * ends with the time between two such looks. */
+/* Wait until a former owner of the store that still runs has stopped uploading. It stops when it
+ * next reads the object `owner`. The parameter is that object's old text, which ends with the time
+ * between two such reads. */
 static void await_former_owner(struct span owner)
 {
     uint64_t look_ms = 0;

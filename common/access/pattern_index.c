@@ -17,14 +17,15 @@ struct bucket {
     size_t capacity;
 };
 
-/* What the anchors at one kind of place have in common. Removing a pattern does not change it. */
+/* The sizes of all anchors at one `enum place`, so that a search looks up only these sizes.
+ * Removing a pattern does not update them. */
 struct anchors {
     bool has_size[ANCHOR_SIZE_MAX + 1];
-    bool ends_in_word[ANCHOR_SIZE_MAX + 1]; /* one of this size may */
+    bool ends_in_word[ANCHOR_SIZE_MAX + 1]; /* an anchor of this size may end inside a word */
     size_t longest;
 };
 
-enum place { AT_START, ANYWHERE, PLACE_COUNT }; /* each is also the first value of its hashes */
+enum place { AT_START, ANYWHERE, PLACE_COUNT }; /* also the seed of an anchor's hash */
 
 struct pattern_index {
     struct hash64 *buckets;
@@ -61,7 +62,8 @@ struct anchor {
     uint64_t key;
 };
 
-/* The run that the fewest other patterns are filed under; empty if there are only wildcards. */
+/* Choose the pattern's anchor: the run under which the fewest other patterns are filed. The anchor
+ * is empty if the pattern has only wildcards. */
 static struct anchor anchor_choose(const struct pattern_index *self, const struct pattern *pattern)
 {
     struct anchor best = {AT_START, 0, AT_START};
@@ -132,6 +134,7 @@ static void search_bucket(struct search *self, const struct bucket *bucket)
     }
 }
 
+/* Search the bucket of each anchor that the name has at byte `begin`. */
 static void search_at(struct search *self, const struct pattern_index *index, enum place place,
                       size_t begin)
 {
@@ -161,7 +164,8 @@ void pattern_index_find(const struct pattern_index *self, struct span name, patt
     }
     search_at(&search, self, AT_START, 0);
     for (size_t i = 0; self->anchors[ANYWHERE].longest != 0 && i < name.size; i++) {
-        if (search.buckets_seen > BUCKETS_SEEN_MAX) { /* the name repeats its words */
+        /* A name that repeats its words finds the same buckets again. Search each bucket once. */
+        if (search.buckets_seen > BUCKETS_SEEN_MAX) {
             HASH64_EACH (const struct bucket, bucket, self->buckets) {
                 search_bucket(&search, bucket);
             }

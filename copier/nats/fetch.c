@@ -1,6 +1,6 @@
-/* fetch: reads messages as records. A consumer of our own reads many of them fast. Requests for
- * single messages read the rest: they work in all streams, and the stream's leader answers them.
- * Must never make the source remove a message. */
+/* fetch: reads the messages of a JetStream stream into pages of records, in two ways. A temporary
+ * consumer pulls many messages fast. STREAM.MSG.GET requests read the others: they work in all
+ * streams, and the stream's leader answers them. Must never make the source remove a message. */
 #include "client/base/to_wire.h"
 #include "common/base/base64.h"
 #include "common/base/topic.h"
@@ -15,15 +15,17 @@ enum {
     PAGE_US = 200000,
 };
 
-/* The offsets before a page's record that have none. It is empty if `last` is below `first`. */
+/* Return the offsets without a record between record `index` and the previous record. If `index` is
+ * the page's count, return those after the last record. An empty range has `last` below `first`. */
 static struct range gap_before(const struct page *page, uint32_t index)
 {
     return (struct range){index != 0 ? page_offset(page, index - 1) + 1 : page->from,
                           page_offset(page, index) - 1, 0};
 }
 
-/* The source has stored the message, so headers that the gateway would refuse do not matter. But
- * consumers would get another subject than one that it refuses. */
+/* Append a NATS message to the page's batch. Headers are not checked, because the source has
+ * accepted them. If the gateway would refuse the subject, note the offset in page->refused:
+ * consumers of the copy would get another subject. */
 static void record_append(const struct reader *self, uint64_t offset, struct span subject,
                           struct span lines, struct span payload, struct page *page)
 {
@@ -43,6 +45,8 @@ static void record_append(const struct reader *self, uint64_t offset, struct spa
 
 /* --- single messages --- */
 
+/* Add the message in a reply to STREAM.MSG.GET to the page, if its offset is below `below`. Sets
+ * page->is_at_end if the reply has no message. */
 static int got(struct reader *self, const natsMsg *reply, uint64_t below, struct page *page,
                struct buf *why)
 {
@@ -70,7 +74,9 @@ static int got(struct reader *self, const natsMsg *reply, uint64_t below, struct
     return 0;
 }
 
-/* Add the first message of each range. `is_at_end`: the last request has found no message. */
+/* Request the first message of each range, all at once, and add the messages to the page. `count`
+ * is at most WINDOW_MAX. Afterwards, page->is_at_end says that the last request found no
+ * message. */
 static int get(struct reader *self, const struct range *ranges, size_t count, struct page *page,
                struct buf *why)
 {
@@ -133,7 +139,8 @@ int fetch_check(struct reader *self, const struct offset_set *offsets, struct bu
     return result;
 }
 
-/* Ask for each of the next sequences below the end, and for the first message after them. */
+/* Request each of the next self->window offsets, and the first message after them. Then double or
+ * halve the window, so that one call reads about half of `bytes_max`. */
 static int get_window(struct reader *self, size_t bytes_max, struct page *page, struct buf *why)
 {
     struct range ranges[WINDOW_MAX];
@@ -161,6 +168,7 @@ void fetch_end(struct reader *self)
     self->consumer_next = self->delivered = 0;
 }
 
+/* Replace the reader's consumer by one that starts at offset `from`. Returns false on failure. */
 static bool consumer_create(struct reader *self, uint64_t from)
 {
     LOCAL_OBJECT(info);
@@ -182,9 +190,10 @@ static bool consumer_create(struct reader *self, uint64_t from)
     return self->consumer.size != 0;
 }
 
-/* libnats's functions for headers lose their order, and misread empty values. So take the block
- * from where it keeps it, between the reply subject and the payload. Without a payload, it has
- * already put a NUL after each name and value. Returns false if the block is not there. */
+/* Append the message's raw header block to `lines`. Returns false if the block is not where libnats
+ * should keep it, between the reply subject and the payload. libnats's own functions lose the order
+ * of headers, and misread empty values. If there is no payload, libnats has put a NUL after each
+ * name and value; this function undoes that. */
 static bool lines_read(const natsMsg *message, struct buf *lines)
 {
     enum { LINES_SIZE_MAX = 64 << 10 };
@@ -204,7 +213,7 @@ static bool lines_read(const natsMsg *message, struct buf *lines)
     return true;
 }
 
-/* Returns false unless it is the consumer's next message. */
+/* Add a pulled message to the page. Returns false if the message is out of order or unreadable. */
 static bool pulled(struct reader *self, natsMsg *message, struct page *page)
 {
     jsMsgMetaData *about = NULL;
@@ -222,7 +231,8 @@ static bool pulled(struct reader *self, natsMsg *message, struct page *page)
     return is_next;
 }
 
-/* After a failure, the page has the messages before it, and the next page gets a new consumer. */
+/* Pull up to `count` messages into the page, with a new consumer if the old one stands elsewhere.
+ * After a failure, the page keeps what has arrived, and the next page gets a new consumer. */
 static void pull(struct reader *self, uint64_t count, struct page *page)
 {
     struct requests requests = {0};
@@ -251,7 +261,8 @@ static void pull(struct reader *self, uint64_t count, struct page *page)
     self->consumer_next = is_good ? page->next : 0;
 }
 
-/* When nats-server 2.9 purges a subject, its consumers may skip messages of other subjects. */
+/* Does the source confirm that it has no message in the gaps of a pulled page? When nats-server 2.9
+ * purges a subject, its consumers may skip messages of other subjects. */
 static bool gaps_are_real(struct reader *self, const struct page *page)
 {
     struct range gaps[WINDOW_MAX];
@@ -283,7 +294,7 @@ int fetch_page(struct reader *self, size_t bytes_max, struct page *page, struct 
         self->consumer_next = has_consumer ? page->next : 0;
         pull(self, min_u64(bytes_max / size + 1, PULL_MAX), page);
     }
-    if (!gaps_are_real(self, page)) {
+    if (!gaps_are_real(self, page)) { /* discard the page, and read single messages instead */
         page_release(page);
         *page = (struct page){.from = page->from, .next = max_u64(page->from, self->first)};
         self->consumer_next = 0;

@@ -86,6 +86,7 @@ static void exception_next(struct gateway_results *self)
                           : (struct record_result_view){.record = UINT32_MAX};
 }
 
+/* Pass the answer for a batch to `tell`, as results for its messages. */
 static void results_tell(const struct batch *batch, const struct gateway_answer *answer,
                          gateway_results_fn *tell)
 {
@@ -183,6 +184,7 @@ static bool is_trial(const struct batch *batch)
     return batch->count > 1 && (batch->kind == KIND_LIMITED || batch->kind == KIND_CONDITIONAL);
 }
 
+/* Send the batch now, or give it to its chain if the publisher persists. */
 static void batch_ask(struct batch *batch)
 {
     struct item item;
@@ -208,6 +210,7 @@ static void batch_ask(struct batch *batch)
     }
 }
 
+/* Send the batches. If a stream has an unanswered trial, its batch waits as a follower instead. */
 static void batches_send(struct gateway_publisher *self, struct list *batches)
 {
     LIST_EACH (struct batch, batch, batches, link) {
@@ -222,6 +225,7 @@ static void batches_send(struct gateway_publisher *self, struct list *batches)
     }
 }
 
+/* Send each record of a refused batch alone, so that each record gets its own result. */
 static void batch_split(const struct batch *batch)
 {
     struct span items = buf_span(&batch->items);
@@ -238,6 +242,7 @@ static void batch_split(const struct batch *batch)
     }
 }
 
+/* Can a single record have caused this refusal of its whole batch? */
 static bool may_be_due_to_one(int error)
 {
     return error == ERR_WRONG_OFFSET || error == ERR_QUOTA || error == ERR_TOO_LARGE ||
@@ -317,7 +322,7 @@ static enum kind kind_of(const struct gateway_message *message)
     return message->is_tombstone ? KIND_TOMBSTONES : KIND_PLAIN;
 }
 
-/* The stream's newest batch, or a new one if the record cannot join it. */
+/* Return the stream's newest batch, or a new batch if the message cannot join that one. */
 static struct batch *batch_for(struct gateway_publisher *self,
                                const struct gateway_message *message, enum kind kind)
 {

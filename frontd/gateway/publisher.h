@@ -55,14 +55,14 @@ struct gateway_results {
 /* Go to the next message. Returns false at the end. */
 bool gateway_results_next(struct gateway_results *self);
 
-/* It must neither add messages nor destroy the publisher. */
+/* The callback must neither add messages nor destroy the publisher. */
 typedef void gateway_results_fn(void *ud, struct gateway_results *results);
 
 struct gateway_publisher *gateway_publisher_new(struct gateway_client *client, void *ud,
                                                 gateway_results_fn *on_results);
-/* Repeat its batches after passing faults (chains.h). Its messages then have no conditions, and it
- * must be flushed whenever the client was woken. They need no `may_not_fit`: a chain keeps the
- * order without trials, so any refused batch is split. */
+/* Make the publisher repeat its batches after temporary failures (chains.h). Its messages must then
+ * have no conditions, and it must be flushed whenever the client was woken. Messages need no
+ * `may_not_fit`: a chain keeps the order without trials, so any refused batch is split. */
 const struct chains *gateway_publisher_persist(struct gateway_publisher *self,
                                                struct chain_producers *producers);
 /* Call it before gateway_free. The messages that are left get no results. */

@@ -14,6 +14,7 @@ struct copying {
     uint64_t next;               /* offset */
 };
 
+/* Write the next `count` offsets: as records, or as a blank if `batch` is empty. */
 static int add(struct copying *self, uint32_t count, uint64_t ts_us, struct span batch)
 {
     self->next += count;
@@ -24,7 +25,8 @@ static int add(struct copying *self, uint32_t count, uint64_t ts_us, struct span
     return error == 0 && chunk_writer_is_full(self->writer) ? ERR_TOO_LARGE : error;
 }
 
-/* Every blank is made here. */
+/* Write blanks up to offset `end`. Returns ERR_INCOMPLETE unless all these records are gone. Only
+ * this function makes blanks, so no record is dropped by mistake. */
 static int add_blank(struct copying *self, uint64_t end, uint64_t ts_us)
 {
     int error = offset_set_skip(self->gone, self->next) >= end ? 0 : ERR_INCOMPLETE;
@@ -35,6 +37,7 @@ static int add_blank(struct copying *self, uint64_t end, uint64_t ts_us)
     return error;
 }
 
+/* Copy the records of the batch from self->next on, with blanks for those that are gone. */
 static int copy_batch(struct copying *self, struct chunk_batch rest)
 {
     LOCAL_BUF(plain);
@@ -88,7 +91,8 @@ static int copy_object(struct copying *self, const struct chunk_object *name, st
     return error == 0 && self->next != name->last + 1 ? ERR_CORRUPT : error;
 }
 
-/* The name keeps the time of the last record, even if that is a blank now. */
+/* Complete the new object's content and name. The name keeps the time of the last record, even if
+ * that record is a blank now. */
 static int finish(struct remake *self, struct chunk_writer *writer)
 {
     struct chunk chunk = {0};

@@ -1,5 +1,5 @@
-/* remake: makes one object from some that the store has, with blanks in the place of the records
- * that are gone. Touches nothing but its struct, so a thread can do it. */
+/* remake: merges objects of the object store into one new object. Removed records become *blanks*:
+ * offsets without content. Touches nothing but its struct, so a worker thread can run it. */
 #ifndef LOGD_CHUNK_REMAKE_H
 #define LOGD_CHUNK_REMAKE_H
 
@@ -12,7 +12,7 @@
 enum { REMAKE_SOURCES_MAX = 24 };
 
 struct remake {
-    /* They have the same folder and mark. Their first and last offsets both rise. */
+    /* The sources have the same folder and mark. Their first and last offsets both rise. */
     struct chunk_object sources[REMAKE_SOURCES_MAX];
     struct slice contents[REMAKE_SOURCES_MAX];
     size_t count;
@@ -26,8 +26,8 @@ struct remake {
     size_t failed; /* after an error: the source that was being read */
 };
 
-/* Returns 0; ERR_CORRUPT: a source is damaged, or not what its name says; ERR_INCOMPLETE: they lack
- * a record that is not gone; ERR_TOO_LARGE; or ERR_NO_MEMORY. */
+/* Make the new object. Returns 0; ERR_CORRUPT: a source is damaged, or not what its name says;
+ * ERR_INCOMPLETE: the sources lack a record that is not gone; ERR_TOO_LARGE; or ERR_NO_MEMORY. */
 int remake_run(struct remake *self);
 /* Free the contents and erase the key. The struct is then zeroed. */
 void remake_release(struct remake *self);
@@ -37,7 +37,7 @@ enum remake_gain {
     REMAKE_PERHAPS, /* only if the records that are gone are the large ones */
     REMAKE_HALF,    /* at least, of its bytes or of its records */
 };
-/* What an object with this head would lose. */
+/* Estimate how much smaller the object with this head would be without the records in `gone`. */
 enum remake_gain remake_estimate(const struct chunk *head, const struct offset_set *gone);
 
 #endif

@@ -47,7 +47,9 @@ void groups_forget_unused(struct groups *self, uint64_t group_id)
     }
 }
 
-/* Returns 0 if the group's position is proposed, or if it needs none yet. */
+/* Propose the position of a queue, or of a group that starts relative to the stream's end. With
+ * `is_news`, the group was just created, so the present end counts; otherwise the end at its
+ * creation. Returns 0 if the position is proposed, or if the group needs none yet. */
 static int unused_start(struct groups *self, const struct unused *unused, bool is_news)
 {
     struct stream *stream = self->stream;

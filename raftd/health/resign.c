@@ -44,6 +44,7 @@ struct resign *resign_new(struct owner *owner, struct loop *loop, struct replica
     return self;
 }
 
+/* Offer the lead to the next voter, and set the time of the next offer. */
 static void offer(struct resign *self)
 {
     struct raft_members members;
@@ -99,7 +100,7 @@ static unsigned flaws_of(const struct report *node, bool has_store)
     return (lags ? FLAW_DISK : 0U) | (has_store && !can_use_store(node) ? FLAW_STORE : 0U);
 }
 
-/* Returns false if no voter with lesser flaws can take the lead. */
+/* Offer the lead to a voter with lesser flaws. Returns false if no such voter can take it. */
 static bool offer_better(struct resign *self, const struct reports *reports, bool has_store)
 {
     unsigned flaws = flaws_of(reports_find(reports, reports->own), has_store);

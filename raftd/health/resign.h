@@ -15,12 +15,14 @@ struct replica;
 struct reports;
 struct resign;
 
-/* Borrows both. */
+/* Borrows `loop` and `replica`. */
 struct resign *resign_new(struct owner *owner, struct loop *loop, struct replica *replica);
 
-/* Call it at the end of each turn, before the log is submitted. */
+/* Hand over or decline the lead while raftd's own disk is slow or full. Call it at the end of each
+ * turn, before the log is submitted. */
 void resign_turn(struct resign *self);
-/* Call it after resign_turn. `reports` may be NULL. */
+/* Hand over the lead if the health reports show a voter with lesser flaws: a disk that lags, or an
+ * object store that cannot be used. Call it after resign_turn. `reports` may be NULL. */
 void resign_compare(struct resign *self, const struct reports *reports, bool has_store);
 
 bool resign_disk_is_slow(const struct resign *self);

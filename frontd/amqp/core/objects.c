@@ -105,7 +105,8 @@ bool amqp_ensures_have_failed(struct amqp_channel *channel, gateway_step_fn *aga
     return amqp_has_failed(channel, again);
 }
 
-/* NULL: it is none of topology.h. */
+/* Return the handler of topology.h for the channel's method; NULL for a method of the class
+ * basic. */
 static gateway_step_fn *handler_of(const struct amqp_channel *channel)
 {
     switch (channel->method.id) {
@@ -218,6 +219,7 @@ bool amqp_is_locked(const struct amqp_client *client, const struct amqp_object *
            !span_equal(queue->declared.owner, amqp_owned_word(client->owned));
 }
 
+/* Go on with amqp_refuse_locked, now that it is known whether the locked queue is ending. */
 static void locked_described(struct gateway_call *call)
 {
     struct amqp_channel *channel = amqp_channel_of(call);

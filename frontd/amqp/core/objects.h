@@ -1,5 +1,6 @@
-/* objects: what the handlers of topology.h share. Each decides by a fresh catalogue, makes its
- * change depend on what it has seen, and begins again if that has changed meanwhile. */
+/* objects: finds and changes queues and exchanges, for the handlers of topology.h. Each handler
+ * decides by a fresh catalogue, and makes its change depend on what it has seen. If that has
+ * changed meanwhile, the handler runs again from its start ("begins again"). */
 #ifndef FRONTD_AMQP_CORE_OBJECTS_H
 #define FRONTD_AMQP_CORE_OBJECTS_H
 
@@ -42,14 +43,17 @@ bool amqp_is_named_exchange(struct amqp_channel *channel, struct span name);
 
 /* Is it another connection's exclusive queue? */
 bool amqp_is_locked(const struct amqp_client *client, const struct amqp_object *queue);
-/* Fail the command with 405. But if that queue is ending, act as if it were gone. */
+/* Fail the command with 405, because the queue is locked. But if the queue is ending, act as if it
+ * were gone. */
 void amqp_refuse_locked(struct amqp_channel *channel, const struct catalog_stream *stream);
-/* May the client use it as a queue? If not, this takes over the command. `use` is for people. */
+/* May the client use the object as a queue? If not, this function fails or repeats the command, and
+ * the caller must return. `use` names the action in the error's text. */
 bool amqp_is_usable(struct amqp_channel *channel, const struct amqp_object *queue, const char *use);
 
-/* Ask for a queue's GroupInfo. The catalogue still has a queue that is ending, but this fails. */
+/* Ask for a queue's GroupInfo. The request fails for a queue that is ending, although the catalogue
+ * still has that queue. */
 void amqp_ask_describe(struct gateway_call *call, const struct catalog_stream *stream);
-/* `control` lacks only the names. */
+/* Send a GroupControl for the queue's group. Fills in the stream and the group of `control`. */
 void amqp_ask_control(struct gateway_call *call, const struct catalog_stream *stream,
                       struct group_control_view control);
 void amqp_ask_ensures(struct amqp_channel *channel, struct span ensure_all, gateway_step_fn *next);

@@ -17,6 +17,7 @@ struct visit {
     struct transaction_view open; /* in this partition; no producer: none */
 };
 
+/* Ask the current partition for a page of its producers, from the first ID above `after`. */
 static void ask_producers(struct kafka_call *call, uint64_t after, kafka_answer_fn *answer)
 {
     struct visit *self = call->state;
@@ -36,7 +37,8 @@ static bool visit_next(struct kafka_call *call)
     return self->at != NULL && !call->in.is_bad;
 }
 
-/* Admin clients repeat these requests after no other error. */
+/* Note the result for the current partition. Each failure becomes NOT_LEADER_OR_FOLLOWER, because
+ * admin clients repeat these requests after no other error. */
 static void visit_note(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct visit *self = ud;
@@ -123,6 +125,7 @@ void txn_describe_producers(struct kafka_call *call)
 
 static kafka_step_fn abort_next;
 
+/* Keep the producer's open transaction in this partition, and check the request's epoch. */
 static void abort_found(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct visit *self = ud;
@@ -136,6 +139,8 @@ static void abort_found(struct kafka_call *call, void *ud, const struct gateway_
     }
 }
 
+/* Fence the producer if its row in the table of transactions shows this transaction as open. Refuse
+ * the abort if the row shows it as committed. */
 static int abort_decide(struct kafka_call *call, struct kafka_txn_view *row)
 {
     const struct visit *self = call->state;
@@ -146,7 +151,8 @@ static int abort_decide(struct kafka_call *call, struct kafka_txn_view *row)
     return is_named && row->state == KAFKA_TXN(COMMIT) ? KAFKA_INVALID_TXN_STATE : 0;
 }
 
-/* This has an effect only if no row knew of the transaction. */
+/* Abort the transaction in the partition itself. That has an effect only if no row of the table
+ * knew of the transaction. */
 static void abort_in_stream(struct kafka_call *call)
 {
     struct visit *self = call->state;
@@ -163,7 +169,8 @@ static void abort_in_stream(struct kafka_call *call)
     kafka_then(call, abort_next);
 }
 
-/* An abort fences the producer. Managing the stream is enough only if nothing protects its ID. */
+/* May the user fence the producer with this transactional ID, as an abort does? The right to manage
+ * the stream is enough only if no rule protects the ID. */
 static bool may_fence(const struct kafka_call *call, struct span id)
 {
     const struct rules_wish wish = {.verb = ACCESS_PUB, .kind = RULES_TXN, .name = id};
@@ -173,6 +180,7 @@ static bool may_fence(const struct kafka_call *call, struct span id)
            kafka_allows(call, NEED_TRANSACT, id);
 }
 
+/* Abort the transaction in the table of transactions, so that it ends in all its partitions. */
 static void abort_in_row(struct kafka_call *call)
 {
     struct visit *self = call->state;
@@ -199,6 +207,8 @@ static void abort_confirm(struct kafka_call *call)
     kafka_confirm_catalog(call, abort_in_row);
 }
 
+/* Abort in the next partition, or reply after the last one. The steps for each partition are
+ * abort_found, abort_confirm, abort_in_row and abort_in_stream. */
 static void abort_next(struct kafka_call *call)
 {
     struct visit *self = call->state;
@@ -214,7 +224,8 @@ static void abort_next(struct kafka_call *call)
     kafka_reply(call);
 }
 
-/* Only Kafka's brokers send commits, or several markers. */
+/* Handle WriteTxnMarkers. Accepts only one marker, which must be an abort: only Kafka's brokers
+ * send commits, or several markers. */
 void txn_write_markers(struct kafka_call *call)
 {
     struct visit *self = call->state = KAFKA_NEW(call, 1, struct visit);

@@ -1,5 +1,6 @@
-/* publish: sends each record of a batch to the partition of its key, and finds timers. Must never
- * store only a part of an atomic batch, or a repeated batch twice. */
+/* publish: handles Publish and Timers frames that name a whole topic. Sends each record to the
+ * partition of its key, and joins the partitions' answers into one. Must never store only a part of
+ * an atomic batch, or a repeated batch twice. */
 #include "frontd/stream/partitions/private.h"
 
 #include "common/base/clock.h"
@@ -7,13 +8,16 @@
 
 #include "frontd/catalog/timer_tables.h"
 
-/* With this, the numbers of publishes to a topic do not mix with those to NAME._p1. */
+/* XORed into the producer's ID for all partitions but 0. A client numbers its publishes to the
+ * topic apart from those to NAME._p1, so logd must see two producers. */
 #define PRODUCER_OF_TOPIC UINT64_C(0xa5a5a5a500000001)
-/* For so long, libraries repeat a publish whose answer was lost. */
+/* How long the libraries repeat a publish whose answer was lost. */
 #define REPEAT_US (UINT64_C(30) * 60 * 1000 * 1000)
 
 /* --- an answer that is passed on --- */
 
+/* A job that gives the client the answer of one partition: of the only one that was asked, or of
+ * the one that has the timer. */
 struct passing {
     struct job job;
     uint32_t type; /* of the answer that has succeeded; 0: none has */
@@ -36,6 +40,8 @@ static void passing_answer(struct job *job, uint32_t partition, const struct fra
     }
 }
 
+/* Answer the client with the success, unless a partition has failed with another error than
+ * NOT_FOUND. Without a success, job_has_failed sends the error. */
 static void passing_done(struct job *job)
 {
     struct passing *self = (struct passing *) job;
@@ -62,6 +68,7 @@ int publish_pass(struct fanout *fanout, const struct frame_view *view, struct sp
 
 /* --- a batch for several partitions --- */
 
+/* The part of a batch that goes to one partition. */
 struct share {
     struct buf bytes; /* its records, and later the answer */
     bool has_failed;
@@ -72,6 +79,7 @@ struct share {
     struct record_result_view exception; /* the next one */
 };
 
+/* A job that splits a batch among partitions, and joins their answers. */
 struct spreading {
     struct job job;
     struct buf places; /* for each record, its partition as a uint32_t */
@@ -82,6 +90,7 @@ struct spreading {
     bool may_repeat; /* its records have IDs */
 };
 
+/* Keep a partition's answer until all partitions have answered. */
 static void spreading_answer(struct job *job, uint32_t partition, const struct frame_view *answer,
                              const struct slice *batch)
 {
@@ -127,6 +136,9 @@ static bool share_next(struct share *self, struct record_result_view *ret_result
     return false;
 }
 
+/* Answer the client with one PublishOk that has each record's result, in the order of the batch.
+ * Send an Error instead if no partition has succeeded, or if one has timed out and the client can
+ * safely repeat the whole batch. */
 static void spreading_done(struct job *job)
 {
     struct spreading *self = (struct spreading *) job;
@@ -177,6 +189,7 @@ static void spreading_end(struct job *job)
 
 /* --- the client's frame --- */
 
+/* Send the publish to the stream of one partition, as a part of the job. */
 static void ask_partition(struct job *job, const struct topic *topic, uint32_t partition,
                           struct publish_view publish)
 {
@@ -193,6 +206,7 @@ static void ask_partition(struct job *job, const struct topic *topic, uint32_t p
             publish.batch.size);
 }
 
+/* Do all records go to the same partition? `places` has the partition of each record. */
 static bool is_one_place(struct span batch, const uint32_t *places)
 {
     struct batch_record record;
@@ -234,7 +248,8 @@ void publish_spread(struct fanout *fanout, const struct frame_view *view, const 
     }
 }
 
-/* Returns false if the batch is malformed. */
+/* Find out where the records' keys lead, and what kinds of records the batch has. Returns false if
+ * the batch is malformed. */
 static bool place(const struct topic *topic, struct span batch, struct placing *ret_placing)
 {
     struct placing placing = {0};
@@ -251,7 +266,8 @@ static bool place(const struct topic *topic, struct span batch, struct placing *
     return result == 0;
 }
 
-/* If so, a key may have had another partition when its record was first sent. */
+/* Has the topic got a partition within REPEAT_US? Then a repeated record may go to another
+ * partition than at first, which would not recognise the repeat. */
 static bool has_grown_lately(const struct whole *self)
 {
     const struct catalog_stream *last =
@@ -306,8 +322,9 @@ int whole_publish(const struct whole *self)
     return 0;
 }
 
-/* A name must have one timer, whatever its key is and however the topic grows. So timers are set
- * in partition 0, as by a transaction. Kafka's producers may have set others in any partition. */
+/* Handle a Timers frame: set timers in partition 0, but look for an existing timer in all
+ * partitions. Setting them in one partition gives each name one timer, whatever its key is and
+ * however the topic grows. Kafka's producers may have set timers in any partition. */
 int whole_timers(const struct whole *self)
 {
     struct timers_view timers;
