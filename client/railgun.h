@@ -484,7 +484,8 @@ int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
  * wait_ms (0: what is there now). Then take them with rg_consumer_next and timeout 0. They have at
  * most prefetch_bytes. After the call, further messages go to other members. */
 int rg_consumer_pull(struct rg_consumer *consumer, uint32_t count, uint32_t wait_ms);
-/* Acknowledge offsets first..last. rg_ack sends in the background, after at most a millisecond.
+/* Acknowledge offsets first..last. rg_ack sends in the background, a millisecond after the
+ * client's open background publishes have their results. If one fails, the messages are given back.
  * rg_ack_sync sends everything and returns when it is durable; then they never come again. Errors:
  *   RG_ERR_NOT_DELIVERED    you gave them back, or this connection and leader have not sent them
  *   RG_ERR_STALE_DELIVERY   taken back meanwhile: ack_wait ran out, or a release

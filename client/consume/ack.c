@@ -7,7 +7,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/base/refusals.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -483,10 +482,10 @@ static bool waiting_release(struct rg_consumer *self, uint64_t oldest_open)
     lock_take(&book->lock);
     for (uint64_t at = 0; ranges_find_from(book->waiting, at, &run); at = run.last + 1) {
         if (pub->failed_error != 0 && pub->failed_serial < run.value) {
-            bool is_own_fault = refusal_of(pub->failed_error, span_of("")) != REFUSAL_WAITS;
+            /* No failure is counted, because the publish may belong to another job. */
             uint64_t first = first_covered(self, at, run.first);
             nack_put(self, &(struct nack_item){first, run.last, FAILED_PUBLISH_DELAY_MS,
-                                               .has_delay = true, .count = is_own_fault,
+                                               .has_delay = true,
                                                .reason = mem_strdup(err_name(pub->failed_error))});
         } else if (run.value <= oldest_open) {
             ranges_set(book->acked, run.first, run.last, 0);

@@ -1,7 +1,7 @@
 // The messages that a program has taken from a consumer, and their acks and nacks. Must never
 // report on a message that the server has taken back: it may belong to another consumer by now.
 import type { Clock } from "./clock.js";
-import { Code, usage } from "./errors.js";
+import { usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import { Held } from "./held.js";
 import {
@@ -82,8 +82,8 @@ export class Hand {
       this.#waiting--;
       if (message.state !== "committing") return;
       if (!failure) return this.#ackNow(message);
-      const noCount = failure.temporary || failure.outcomeUnknown || failure.code === Code.QUOTA;
-      this.nackAll(this.#coveredBy(message), { delayMs: FAILED_PUBLISH_DELAY_MS, noCount });
+      // No failure is counted, because the publish may belong to another job.
+      this.nackAll(this.#coveredBy(message), { delayMs: FAILED_PUBLISH_DELAY_MS, noCount: true });
     });
   }
 

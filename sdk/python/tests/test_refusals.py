@@ -108,3 +108,21 @@ def test_a_failed_publish_gives_back_all_that_the_ack_covers(node: Node, client:
             receipt.result()
         assert next(consumer).offset == 2
         assert next(consumer).offset == 3
+
+
+def test_a_failed_publish_counts_no_failure_for_the_next_job(node: Node, client: Client,
+                                                             stream: Stream) -> None:
+    results = client.ensure_stream(stream.name + "-results")
+    node.adminctl("stream", "set", results.name, "record_max_bytes=100")
+    for job in "poison", "good":
+        stream.publish(job)
+    with stream.consume("g") as consumer:
+        poison, good = next(consumer), next(consumer)
+        with node.hung():
+            receipt = results.publish_async("x" * 1000)
+            poison.ack()
+            good.ack()
+        with pytest.raises(railgun.Error, match="TOO_LARGE"):
+            receipt.result()
+        again = [next(consumer), next(consumer)]
+        assert [(job.offset, job.failed) for job in again] == [(1, 0), (2, 0)]
