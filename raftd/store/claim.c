@@ -101,7 +101,9 @@ static void allow(struct claim *self)
 {
     /* When the operator has ended a hold, no second one may follow it. */
     self->has_verdict |= catalog_is_on_hold(raftd_catalog(self->raftd));
-    self->ownership.adopts_count |= is_on_hold(self) || catch_up_is_due(self->catch_up);
+    if (is_on_hold(self) || catch_up_is_due(self->catch_up)) {
+        owner_count_forget(self->count);
+    }
     const char *why = !object_store_is_set(self->store)          ? ""
                       : is_on_hold(self)                         ? ON_HOLD
                       : object_store_doubts_key(self->store)     ? WRONG_KEY

@@ -6,6 +6,7 @@
 #include "common/base/minmax.h"
 #include "common/run/saver.h"
 #include "common/run/small_file.h"
+#include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/tier.view.h"
 #include "raftd/base/raftd.h"
@@ -33,7 +34,9 @@ static void save(struct owner_count *self)
     LOCAL_BUF(content);
     int result = saver_result(self->saver);
     self->saved = result == 0 ? self->saving : self->saved;
-    if (result != ERR_AGAIN && self->saved != self->ownership->count) {
+    /* Until such a node has written or followed, its count may be older than the store's. */
+    bool is_in_doubt = self->ownership->adopts_count && self->ownership->written[0] == '\0';
+    if (result != ERR_AGAIN && !is_in_doubt && self->saved != self->ownership->count) {
         self->saving = self->ownership->count;
         VIEW_WRITE(&content, store_owner, .count = self->saving);
         saver_begin(self->saver, buf_span(&content));
@@ -55,6 +58,19 @@ void owner_count_save(struct owner_count *self, struct bus_link *link)
     }
 }
 
+void owner_count_forget(struct owner_count *self)
+{
+    if (self->ownership->adopts_count) {
+        return;
+    }
+    self->ownership->adopts_count = true;
+    self->saved = self->saving = 0;
+    LOCAL_FD(dir_fd, fs_open_dir(self->data_dir));
+    if (dir_fd >= 0 && fs_unlink(NULL, dir_fd, FILE_NAME) == 0) {
+        (void) fs_sync_dir(NULL, dir_fd); /* if the file stays, a restart may begin a hold */
+    }
+}
+
 void owner_count_hear(struct owner_count *self, uint32_t node, uint64_t count)
 {
     self->ownership->count = max_u64(self->ownership->count, count);
@@ -68,13 +84,15 @@ void owner_count_hear(struct owner_count *self, uint32_t node, uint64_t count)
     }
 }
 
+/* The next leader hears from most voters. Most nodes must have the count, too, because any node
+ * may become a voter. */
 static bool majority_has_saved(const struct owner_count *self)
 {
     const struct catalog *catalog = raftd_catalog(self->raftd);
     const struct cluster_table *table = catalog_nodes(catalog);
     uint64_t count = self->ownership->count;
-    size_t voters = 0;
-    size_t holders = 0;
+    int nodes_lead = 0; /* those that have saved it, minus the others */
+    int voters_lead = 0;
     if (table == NULL || count == 0) {
         return self->saved == count;
     }
@@ -83,10 +101,11 @@ static bool majority_has_saved(const struct owner_count *self)
         bool holds = each->node == catalog_node(catalog)
                          ? self->saved == count
                          : self->held == count && hash64_get(self->holders, each->node) != NULL;
-        voters += each->incarnation != 0;
-        holders += each->incarnation != 0 && holds;
+        int weight = holds ? 1 : -1;
+        nodes_lead += each->incarnation != 0 ? weight : 0;
+        voters_lead += raftd_votes(self->raftd, each->node) ? weight : 0;
     }
-    return holders > voters / 2;
+    return nodes_lead > 0 && voters_lead > 0;
 }
 
 void owner_count_raise(struct owner_count *self, uint64_t look_ms)

@@ -19,6 +19,9 @@ struct owner_count *owner_count_new(struct owner *owner, struct raftd *raftd, st
 
 /* Begin to save a new count, and tell the saved one to this raftd; NULL: to all. */
 void owner_count_save(struct owner_count *self, struct bus_link *link);
+/* The disks are marked as an old copy, so adopt the store's count. Removes the saved count, because
+ * the mark may end before a restart, and a full disk cannot save a new count. */
+void owner_count_forget(struct owner_count *self);
 /* Another node has saved this count. */
 void owner_count_hear(struct owner_count *self, uint32_t node, uint64_t count);
 /* Raise the count if that is allowed. The leader calls it before it writes a new text, with the

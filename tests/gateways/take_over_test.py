@@ -54,6 +54,13 @@ def copy_disk(node: Node) -> None:
     node.up()
 
 
+def copy_running_disk(node: Node) -> None:
+    """A thread may still rename a temporary file after the signal was sent."""
+    node.signal_all(signal.SIGSTOP)
+    shutil.copytree(node.dir / "data", node.dir / "old", ignore=shutil.ignore_patterns("*.tmp"))
+    node.signal_all(signal.SIGCONT)
+
+
 def put_disk_back(node: Node) -> None:
     node.adminctl("down")
     shutil.rmtree(node.dir / "data")
@@ -204,9 +211,7 @@ def test_a_snapshot_of_a_running_node_goes_on_hold_but_a_crash_does_not(_: Node)
         node.up()
         do(node, "store ship")
         assert not is_on_hold(node)
-        node.signal_all(signal.SIGSTOP)
-        shutil.copytree(node.dir / "data", node.dir / "old")
-        node.signal_all(signal.SIGCONT)
+        copy_running_disk(node)
         do(node, "user delete gone --yes gone")
         go_on(node)
         put_disk_back(node)
@@ -218,6 +223,25 @@ def test_a_snapshot_of_a_running_node_goes_on_hold_but_a_crash_does_not(_: Node)
         do(node, "store take-over --yes", "store ship")
         assert "gone" not in do(node, "user ls").split()
         check_all_taken(node)
+
+
+def test_a_marked_snapshot_gets_no_second_hold_after_a_crash(_: Node) -> None:
+    with with_store() as (node, _store):
+        do(node, "stream ensure s", "pub s 1", "store ship")
+        copy_running_disk(node)
+        do(node, "stream ensure new", "pub s 2", "store ship", "store ship")
+        put_disk_back(node)
+        do(node, f"node restored {node.dir}")
+        (node.dir / "data/raftd/store-count.tmp").mkdir()  # no count can be saved
+        node.up()
+        wait_for(lambda: attempt(node, "stream repair s").returncode == 4)
+        do(node, "stream repair --all --accept-loss")
+        node.signal_all(signal.SIGKILL)
+        (node.dir / "data/raftd/store-count.tmp").rmdir()
+        node.up()
+        do(node, "pub s 3", "store ship")
+        assert not is_on_hold(node)
+        assert do(node, "read s") == "1 2 3"
 
 
 def test_a_take_over_takes_what_a_running_owner_uploads_after_the_fence(_: Node) -> None:
