@@ -58,8 +58,9 @@ def check_upgrade_from_this_level(folder: str, arguments: Namespace) -> None:
             wait_for(lambda: 'old_level' in cluster.run(2, '-o', 'json', 'status').stdout,
                      lambda: f'the upgraded node does not say why it waits: {cluster.said}')
             pipeline.wait_for_progress()
-            wait_for(lambda: cluster.run(1, 'cluster', 'upgrade').returncode == 0,
+            wait_for(lambda: 'cannot become 7' in cluster.run(2, 'cluster', 'upgrade').stderr,
                      lambda: cluster.said)
+            judge('the level is raised to 6' in cluster.said, 'the new adminctl reports the raise')
             cluster.must(1, 'node', 'undrain', '2')
             cluster.wait_until_ok()
             for number, programs in (3, new), (1, new), (2, old), (1, old), (3, old):
