@@ -248,9 +248,11 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     /* A leader raises the level only to the highest that its own version knows. */
     if (op == RAILGUN__CLUSTER__OP__UPGRADE && error == 0 && answer->level < CLUSTER_LEVEL_NEWEST) {
         return ctl_refuse(ERR_UNSUPPORTED,
-                          "cannot %s: the node that leads the catalogue has an older version. "
-                          "Install version " RAILGUN_VERSION " on all nodes first",
-                          what);
+                          "the level %s %" PRIu32 ", but cannot become %d: the node that leads the "
+                          "catalogue has an older version. Install version " RAILGUN_VERSION
+                          " on all nodes first",
+                          answer->unchanged ? "is" : "is raised to", answer->level,
+                          CLUSTER_LEVEL_NEWEST);
     }
     if (error != 0) {
         return explain(ctl, error, refusal, what);
