@@ -1,4 +1,5 @@
 /* Below level 6, logd waits: it takes no streams, writes no entries, and is not ready. */
+/* @rooms logd/base logd/catalog */
 #include <fcntl.h>
 #include <unistd.h>
 
