@@ -602,6 +602,15 @@ static struct nack_item nack_item_of(uint64_t first, uint64_t last, const struct
     };
 }
 
+static void on_reject_checked(struct call *call)
+{
+    struct rg_consumer *self = call->ud;
+    if (call->result == 0 && self->channel.state == CHANNEL_UP) {
+        acks_send(self);
+    }
+    reject_check_done(call);
+}
+
 int consumer_nack_and_return(struct rg_consumer *consumer, uint64_t first, uint64_t last,
                              const struct rg_nack *nack, uint64_t returned_last)
 {
@@ -620,7 +629,7 @@ int consumer_nack_and_return(struct rg_consumer *consumer, uint64_t first, uint6
                  &(struct nack_item){.first = last + 1, .last = returned_last, .has_delay = true});
     }
     acks_noted(consumer);
-    return nack->reject ? reject_check(consumer) : 0;
+    return nack->reject ? reject_check(consumer, on_reject_checked) : 0;
 }
 
 int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,

@@ -28,11 +28,10 @@ static bool is_refused(struct rg_consumer *self, const struct call *call)
     return !atomic_load(&self->may_reject);
 }
 
-static void check_done(struct call *call)
+void reject_check_done(struct call *call)
 {
     struct rg_consumer *self = call->ud;
     if (call->result == 0 && is_refused(self, call) && self->channel.state == CHANNEL_UP) {
-        acks_send(self);
         channel_cancel(&self->channel);
         channel_close(&self->channel, ERR_BAD_CONFIG, NO_DEAD_LETTERS);
     }
@@ -46,7 +45,7 @@ static void put_question(const struct rg_consumer *self, struct call *call)
                .name = span_of(self->stream), .group = span_of(self->group));
 }
 
-int reject_check(struct rg_consumer *self)
+int reject_check(struct rg_consumer *self, call_done_fn *on_done)
 {
     struct rg_client *client = self->client;
     int result = 0;
@@ -63,7 +62,7 @@ int reject_check(struct rg_consumer *self)
         call_release(&call);
     } else if (!self->reject_check.is_open && self->channel.state == CHANNEL_UP) {
         put_question(self, &self->reject_check);
-        self->reject_check.on_done = check_done;
+        self->reject_check.on_done = on_done;
         self->reject_check.ud = self;
         call_start(client, &self->reject_check, deadline_us);
     }

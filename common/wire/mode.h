@@ -70,7 +70,7 @@ struct cluster_mode {
     bool is_on_hold; /* see common/wire/hold.h, which changes these three */
     enum hold_cause hold_cause;
     uint64_t hold_since_us;
-    uint64_t mirrored_us; /* as in CatalogMode; 0: never */
+    uint64_t mirrored_us;  /* as in CatalogMode; 0: never */
     uint64_t mirror_users; /* as in CatalogMode */
     struct cluster_set_back set_back;
     uint32_t recoveries; /* how often the catalogue was recovered */

@@ -14,7 +14,8 @@ enum { BLOCKED_KEY_SIZE_MAX = 256, SCAN_STEP_KEYS = 32 };
 /* The log has hashes of keys, so this is the first ID, which no repair changes. */
 uint64_t groups_key_seed(const struct groups *self, const struct group_state *state)
 {
-    return state->key_seed != 0 ? state->key_seed : bytes_get_u64(self->stream->id.bytes + 8);
+    const struct uuid *id = stream_first_id(self->stream);
+    return state->key_seed != 0 ? state->key_seed : bytes_get_u64(id->bytes + 8);
 }
 
 /* Kafka's batches are stored as they come, so no gateway can turn the header into the field. */

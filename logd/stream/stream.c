@@ -155,6 +155,11 @@ const struct uuid *stream_id(const struct stream *self)
     return uuid_is_nil(&self->sender_id) ? &self->id : &self->sender_id;
 }
 
+const struct uuid *stream_first_id(const struct stream *self)
+{
+    return &self->id;
+}
+
 uint32_t stream_repairs(const struct stream *self)
 {
     return self->repairs;

@@ -16,6 +16,8 @@ struct stream;
 uint64_t stream_log_group(const struct stream *self);
 /* The ID by which clients know the stream. It changes with each repair. */
 const struct uuid *stream_id(const struct stream *self);
+/* The ID that the stream got when it was created. No repair changes this ID. */
+const struct uuid *stream_first_id(const struct stream *self);
 uint32_t stream_repairs(const struct stream *self);
 /* The stream that it was restored from may have used the epochs up to this one. */
 uint64_t stream_epochs_above(const struct stream *self);

@@ -109,7 +109,8 @@ static void tell(struct s3 *self, const char *text)
 static bool has_code(const struct s3 *self, const char *code)
 {
     LOCAL_BUF(found);
-    return span_is(xml_find(buf_span(&self->answer.error), "Code", &found), code);
+    struct span xml = buf_span(&self->answer.error);
+    return span_is(xml_find(xml, "Code", &found), code);
 }
 
 /* The store's own words come first, because the end of a long text is cut off on its way. */

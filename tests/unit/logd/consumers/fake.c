@@ -248,6 +248,11 @@ const struct uuid *stream_id(const struct stream *self)
     return &id;
 }
 
+const struct uuid *stream_first_id(const struct stream *self)
+{
+    return stream_id(self);
+}
+
 bool logd_lacks_change(const struct stream *stream)
 {
     (void) stream;
