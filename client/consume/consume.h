@@ -295,7 +295,7 @@ void consumer_waits(struct rg_consumer *self);
 void reject_note_spec(struct rg_consumer *self, struct span spec);
 /* A rejection was queued. Returns ERR_BAD_CONFIG if the group makes it an ordinary nack. A callback
  * cannot wait for that answer: the consumer then ends with this error. Without the lock.
- * `on_done` gets that answer. It must send the open acknowledgements, and call reject_check_done. */
+ * `on_done` gets that answer. It must send open acknowledgements, and call reject_check_done. */
 int reject_check(struct rg_consumer *self, call_done_fn *on_done);
 void reject_check_done(struct call *call);
 
