@@ -335,6 +335,22 @@ def test_a_job_whose_result_is_never_stored_reaches_its_delivery_limit(node: Nod
         assert wire.read(Basic.Deliver).consumer_tag == "hopeless.dead"
 
 
+def test_jobs_return_until_the_client_knows_that_a_channel_drops_its_publishes(node: Node) -> None:
+    with Wire(node) as wire:
+        wire.declare("orphans", [1, 2, 3])
+        for _job in range(3):
+            wire.call(Basic.Get(queue="orphans"))
+        wire.call(Channel.Open(), 2)
+        wire.send(message("key", b"result", "missing", channel=2), Basic.Ack(1))
+        assert wire.read(Channel.Close).reply_code == 404
+        wire.send(Basic.Ack(2), method(Channel.CloseOk(), 2), Basic.Ack(3))
+        wire.call(Channel.Close(200, "", 0, 0))
+    with Wire(node) as wire:
+        assert wire.ready("orphans") == 2
+        wire.consume("orphans")
+        assert sorted(wire.numbers(2)) == [1, 2]
+
+
 def test_a_publish_that_fails_closes_its_connection_and_gives_its_job_back(node: Node) -> None:
     with Wire(node) as wire:
         wire.declare("work", [7])

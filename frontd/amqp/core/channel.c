@@ -291,8 +291,12 @@ static const struct handler {
 
 static void take_while_closed(struct amqp_channel *self, uint32_t id)
 {
+    if (id == AMQP_BASIC_PUBLISH) {
+        amqp_publish_drop(self->running);
+    }
     if (id == AMQP_CHANNEL_CLOSE || id == AMQP_CHANNEL_CLOSE_OK) {
         struct amqp_method reply = {.id = AMQP_CHANNEL_CLOSE_OK};
+        amqp_publish_end_drops(self);
         self->state = AMQP_CHANNEL_IS_CLOSED;
         amqp_done(self, id == AMQP_CHANNEL_CLOSE ? &reply : NULL);
     } else if (self->state == AMQP_CHANNEL_AWAITS_CLOSE_OK) {
@@ -412,6 +416,11 @@ void amqp_channels_take(struct amqp_client *client, struct amqp_command *command
     command->read_ms = amqp_now_ms(client);
     command->sending.mark = amqp_fresh_mark(client->amqp->routing.fresh);
     command->serial = ++client->last_serial;
+    if (command->id == AMQP_CHANNEL_CLOSE_OK) {
+        amqp_publish_end_drops(command->channel);
+    } else if (client->dropping_count != 0) {
+        client->failed_until_serial = max_u64(client->failed_until_serial, command->serial);
+    }
     list_init(&command->of_unstored);
     if (command->id == AMQP_BASIC_PUBLISH) {
         list_push_back(&client->unstored, &command->of_unstored);

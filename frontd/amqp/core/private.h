@@ -84,6 +84,7 @@ struct amqp_client {
     /* Verdicts with a serial above the first, up to the second, have followed a failed publish. */
     uint64_t failed_serial;
     uint64_t failed_until_serial;
+    unsigned dropping_count; /* channels with drops_publishes */
     bool blames_next_job; /* that publish can never be stored, and no job has failed for it yet */
     /* consumer.c */
     struct list touched;   /* consumers that may have something to send */
@@ -127,7 +128,8 @@ struct amqp_channel {
     enum { AMQP_PLAIN, AMQP_CONFIRMS, AMQP_TRANSACTS } mode;
     struct list publishes; /* commands without an outcome, in order */
     struct list uncommitted;
-    bool has_refusal; /* during this commit */
+    bool has_refusal;     /* during this commit */
+    bool drops_publishes; /* it is closed, which the client has not yet answered */
     uint64_t last_sequence;
     uint64_t confirm_up_to; /* of the next basic.ack */
     uint64_t confirm_count;
@@ -228,6 +230,10 @@ bool amqp_publish(struct amqp_channel *self, struct amqp_command *command);
 bool amqp_publish_committed(struct amqp_channel *self, struct amqp_command *command);
 amqp_condition_fn amqp_publishes_are_done;
 void amqp_publish_end(struct amqp_command *command, enum amqp_outcome outcome);
+/* A closed channel drops this publish. The client cannot know that before it answers the close, so
+ * the verdicts of all its channels give their jobs back until amqp_publish_end_drops. */
+void amqp_publish_drop(const struct amqp_command *command);
+void amqp_publish_end_drops(struct amqp_channel *self);
 /* How many publishes have no outcome yet, and no confirm whose absence the client could notice. */
 uint64_t amqp_publishes_count_unconfirmed(const struct amqp_client *client);
 void amqp_confirms_flush(struct amqp_channel *self);

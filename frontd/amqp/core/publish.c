@@ -44,18 +44,41 @@ static void send_return(const struct amqp_channel *self, struct amqp_message mes
               &message);
 }
 
-/* The jobs whose verdicts have followed the publish must come again. A client without confirms can
- * only learn of the failure by the end of its connection. */
-static void note_failure(const struct amqp_command *command, int error)
+/* The jobs whose verdicts have followed this failed publish must come again. */
+static void fail_later_verdicts(const struct amqp_command *command)
 {
     struct amqp_client *client = command->channel->client;
-    const struct amqp_message *message = &command->sending.message;
     const struct amqp_command *oldest =
         LIST_PEEK(&client->unstored, struct amqp_command, of_unstored);
     bool has_earlier = client->failed_until_serial >= oldest->serial;
     client->failed_serial =
         has_earlier ? min_u64(client->failed_serial, command->serial) : command->serial;
     client->failed_until_serial = max_u64(client->failed_until_serial, client->last_serial);
+}
+
+void amqp_publish_drop(const struct amqp_command *command)
+{
+    struct amqp_channel *self = command->channel;
+    fail_later_verdicts(command);
+    if (!self->drops_publishes) {
+        self->drops_publishes = true;
+        self->client->dropping_count++;
+        self->client->blames_next_job = true;
+    }
+}
+
+void amqp_publish_end_drops(struct amqp_channel *self)
+{
+    self->client->dropping_count -= self->drops_publishes;
+    self->drops_publishes = false;
+}
+
+/* A client without confirms can only learn of the failure by the end of its connection. */
+static void note_failure(const struct amqp_command *command, int error)
+{
+    struct amqp_client *client = command->channel->client;
+    const struct amqp_message *message = &command->sending.message;
+    fail_later_verdicts(command);
     client->blames_next_job = refusal_of(error, span_of("")) != REFUSAL_WAITS;
     if (command->sequence != 0) {
         return;
