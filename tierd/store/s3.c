@@ -438,7 +438,8 @@ static int list_page(struct s3 *self, const struct store_query *query, size_t ke
     int error = ask(self, &request);
     if (error == 0 && s3_list_read(buf_span(&document), self->address.prefix, query, page) != 0) {
         tell(self, "the store sends no valid list of objects: is this the address of an S3 "
-                   "service? Its lists must be sorted by name, and obey start-after");
+                   "service? Its lists must be well-formed XML, be sorted by name, and obey "
+                   "start-after");
         return ERR_TIER_UNAVAILABLE;
     }
     return error == 0 ? 0 : ERR_TIER_UNAVAILABLE;

@@ -13,6 +13,7 @@ struct listing {
     struct s3_page *page;
     struct buf key; /* of the current object */
     uint64_t size;
+    bool is_encoded;  /* the store says that it has percent-encoded the keys */
     bool is_list;     /* the document is a ListBucketResult */
     bool has_new_key; /* the page gets beyond the last one */
     int error;
@@ -52,6 +53,19 @@ static int take_object(struct listing *self)
     return 0;
 }
 
+/* Some stores ignore the request to percent-encode keys, and then % and + stand for themselves.
+ * Others encode without saying so, which shows if they have changed the root or the slashes. */
+static int take_key(struct listing *self, struct span text)
+{
+    buf_reset(&self->key);
+    if (self->is_encoded || !span_begins_with(text, span_of(self->root)) ||
+        span_find(text, '/') == text.size) {
+        return s3_url_decode(&self->key, text);
+    }
+    buf_append(&self->key, text);
+    return 0;
+}
+
 static void take_element(void *ud, const char *name, struct span text)
 {
     struct listing *self = ud;
@@ -65,8 +79,7 @@ static void take_element(void *ud, const char *name, struct span text)
     } else if (strcmp(name, "NextContinuationToken") == 0) {
         buf_append(&self->page->token, text);
     } else if (strcmp(name, "Key") == 0) {
-        buf_reset(&self->key);
-        self->error = s3_url_decode(&self->key, text);
+        self->error = take_key(self, text);
     } else if (strcmp(name, "Size") == 0) {
         self->error = str_to_u64(text, &self->size);
     } else if (strcmp(name, "Contents") == 0) {
@@ -79,6 +92,8 @@ int s3_list_read(struct span document, const char *root, const struct store_quer
                  struct s3_page *page)
 {
     struct listing self = {.root = root, .query = query, .page = page};
+    LOCAL_BUF(encoding);
+    self.is_encoded = span_is(xml_find(document, "EncodingType", &encoding), "url");
     page->visited = 0;
     page->is_cut = false;
     page->is_full = false;

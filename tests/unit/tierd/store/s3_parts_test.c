@@ -176,6 +176,25 @@ TEST(entities_and_cdata_are_decoded)
     s3_page_release(&page);
 }
 
+TEST(keys_are_percent_decoded_only_if_the_store_has_encoded_them)
+{
+    static const char *const cases[][2] = {
+        {LIST(ITEM("root/s/2", "3") ITEM("root/s/2%FJK%", "1")), "root/s/2%FJK%"},
+        {LIST(ITEM("root/s/2", "3") ITEM("root/s/2*", "1") ITEM("root/s/2+", "1")), "root/s/2+"},
+        {LIST(ITEM("root/s/2", "3") ITEM("root/s/2+%25", "1") "<EncodingType>url</EncodingType>"),
+         "root/s/2 %"},
+        {LIST(ITEM("root%2Fs%2F2", "3")), "root/s/2"},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        LOCAL_BUF(names);
+        struct s3_page page = {0};
+        ck_assert_int_eq(read_list(cases[i][0], &names, &page), 0);
+        ck_assert_str_eq(buf_text(&names), "s/2=3 ");
+        ck_assert_str_eq(buf_text(&page.last), cases[i][1]);
+        s3_page_release(&page);
+    }
+}
+
 TEST(an_error_page_becomes_one_line_without_the_secret)
 {
     static const char *const pages[][2] = {
