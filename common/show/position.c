@@ -14,7 +14,10 @@
 static bool time_read(struct span text, uint64_t *ret_us)
 {
     if (!span_begins_with(text, span_of("-"))) {
-        return date_read_seconds(text, ret_us) || date_read(text, ret_us);
+        /* 2026, 20261120 and 202611202140 are dates without dashes. As seconds, they would lie
+         * before or after all records. */
+        bool lacks_dashes = span_find(text, '.') % 4 == 0;
+        return (!lacks_dashes && date_read_seconds(text, ret_us)) || date_read(text, ret_us);
     }
     uint64_t ago_ms = 0;
     bool lacks_unit = str_to_u64(span_after(text, 1), &ago_ms) == 0 && ago_ms != 0;

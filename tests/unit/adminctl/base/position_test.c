@@ -79,6 +79,9 @@ TEST(anything_else_is_refused)
                                         "@2026-13-01",
                                         "17 ",
                                         "@99999999999999999999",
+                                        "@2026",
+                                        "@20261120",
+                                        "@202611202140",
                                         "1e3"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct rg_start start = {0};
