@@ -9,7 +9,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/store/saved_catalog.h"
 
-/* Below level 7, a restore has no hold, and RESUME would end any hold. */
+/* Below level 7, a restore has no hold, and a node of 0.5.0 would end any hold for a RESUME. */
 static int ask_level(struct ctl *ctl, bool *ret_has_causes)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
@@ -53,6 +53,16 @@ int store_hold_replace(struct ctl *ctl)
     return begin(ctl, "this command has succeeded");
 }
 
+/* A lone node puts an old copy of its disks on hold at any level. */
+static int ask_is_alone(struct ctl *ctl, bool *ret_is_alone)
+{
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    Railgun__Cluster status = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
+    int result = ASK(ctl, &status, "ask for the cluster's nodes", &answer);
+    *ret_is_alone = result == 0 && answer->n_nodes <= 1;
+    return result;
+}
+
 int store_hold_end(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
@@ -60,6 +70,9 @@ int store_hold_end(struct ctl *ctl)
                                 WITH(hold, HOLD_OLD_COPY)};
     bool has_causes = false;
     int result = ask_level(ctl, &has_causes);
+    if (result == 0 && !has_causes) {
+        result = ask_is_alone(ctl, &has_causes);
+    }
     if (!has_causes) {
         return result;
     }

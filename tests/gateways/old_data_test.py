@@ -4,14 +4,16 @@ import json
 import re
 import subprocess
 import tarfile
+from tempfile import TemporaryDirectory
 
 import rights_amqp
 import rights_native
-from gateway_node import HERE, Node, main
+from gateway_node import HERE, Node, main, wait_for
 from kafka_acls_test import NOT_TOPIC
 from kafka_wire_test import Client
 from nats_link import Link, is_success
 from rights_native import decode
+from take_over_test import attempt, copy_disk, do, put_disk_back
 from topic_rights_test import http
 
 
@@ -37,6 +39,23 @@ def test_a_lone_node_raises_itself_to_level_6_and_only_an_upgrade_to_7(_: Node) 
         node.adminctl("cluster", "upgrade")
         node.adminctl(*refuses_ids)
         assert level(node) == 7 and node.adminctl("read", "new") == "a\n"
+
+
+def test_a_take_over_ends_the_hold_of_an_old_copy_at_level_6(_: Node) -> None:
+    old = Node(env={"RAILGUN_RAFTD_STORE_MAX_LAG": "5s"})
+    with tarfile.open(HERE / "../compat/88a3927a/users.tar.xz") as archive:
+        archive.extractall(old.dir)
+    next(old.dir.glob("node-*/data")).rename(old.dir / "data")
+    with TemporaryDirectory() as store, old as node:
+        do(node, f"store set dir:{store}", "pub pay 1", "store ship")
+        copy_disk(node)
+        do(node, "pub pay 2", "store ship")
+        put_disk_back(node)
+        node.up()
+        wait_for(lambda: "on_hold" in attempt(node, "-o json cluster status").stdout)
+        do(node, "store take-over --yes")
+        assert "on_hold" not in attempt(node, "-o json cluster status").stdout
+        assert level(node) == 6 and do(node, "read pay") == "1 2"
 
 
 def restore_user(node: Node, name: str, rule: str) -> str:
