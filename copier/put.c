@@ -13,21 +13,33 @@ enum {
     FRAME_EXTRA_BYTES = 1024,
 };
 
-/* A finished job stays until the copies have its outputs, unless they lack the room for those. */
-static bool keeps_jobs(const struct copy *self)
+/* Returns the offset below which records may be removed before their state is stored. A finished
+ * job stays until the copies have its outputs. A state is stored only after its records, so a full
+ * site makes room for those as soon as the state's needs are met. */
+static uint64_t removable_below(struct copy *self)
 {
+    const struct source_state *state = &self->attempt.state;
+    if (!self->mirror->type->has_pipelines || self->next <= 1 ||
+        stream_spec_view(buf_span(&self->attempt.info.spec)).retention == 0) {
+        return UINT64_MAX;
+    }
     uint64_t full_us = self->mirror->full_us;
-    return self->mirror->type->has_pipelines && self->next > 1 &&
-           stream_spec_view(buf_span(&self->attempt.info.spec)).retention != 0 &&
-           (full_us == 0 || client_now_us() > full_us + FULL_US);
+    bool is_full = full_us != 0 && client_now_us() <= full_us + FULL_US;
+    if (!is_full || !self->attempt.has_state || needs_check(self) != NEEDS_MET) {
+        return 0;
+    }
+    return state->keep_from != 0 ? min_u64(state->keep_from, state->first) : state->first;
 }
 
 int put_first(struct copy *self, uint64_t end)
 {
     struct attempt *attempt = &self->attempt;
     uint64_t first = min_u64(attempt->info.first, end);
-    if (first <= max_u64(attempt->first, 1) || keeps_jobs(self) ||
-        (settings_are_keyed(self) && self->next > 1)) {
+    if (first <= max_u64(attempt->first, 1) || (settings_are_keyed(self) && self->next > 1)) {
+        return 0;
+    }
+    first = min_u64(first, removable_below(self));
+    if (first <= max_u64(attempt->first, 1)) {
         return 0;
     }
     attempt->first = first;

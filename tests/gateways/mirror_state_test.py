@@ -1,5 +1,7 @@
 """What a copy gets besides records: the whole state of groups, and message IDs."""
 
+import os
+
 from confluent_kafka import Consumer, Producer, TopicPartition  # type: ignore[import]
 from gateway_node import Node, main, wait_for
 from jetstream_peer import Peer
@@ -57,6 +59,50 @@ def test_a_job_comes_again_if_its_dead_letter_was_not_copied(node: Node) -> None
     assert "copy of 'dead'" in west.wait("jobs", end=3, state="stopped")["problem"]
     west.do("mirror promote m jobs --accept-loss")
     assert west.do("consume jobs -g g -n 1") == "precious\n"
+    west.do("mirror delete m --yes m")
+
+
+def fill_quota(east: Site, west: Site, stream: str) -> None:
+    """The copies of 30 large records use up west's quota."""
+    east.do(f"pub {stream}", "\n".join(os.urandom(48_000).hex() for _ in range(30)) + "\n")
+    west.mirror(east)
+    west.do("mirror verify m")
+    west.do("stream ensure probe")
+    west.do(f"quota set {west.namespace} --bytes 1M")
+    wait_for(lambda: "QUOTA" in west.error("pub probe x"))
+
+
+def test_a_full_site_keeps_a_job_whose_dead_letter_it_lacks(node: Node) -> None:
+    east, west = Site(node, "full"), Site(WEST, "full")
+    east.do("stream ensure ballast")
+    east.do("stream ensure jobs --retention acked --remove-acked")
+    east.do("group ensure jobs g --dlq dead")
+    east.do("pub jobs precious")
+    fill_quota(east, west, "ballast")
+    with east.link.cut():
+        east.do("consume jobs -g g -n 1 --reject")
+        east.do("pub jobs next")
+        wait_for(lambda: east.ask("stream info jobs")["records"] == 1)
+    for stream in "dead", "jobs":
+        wait_for(lambda: "QUOTA" in west.wait(stream, state="stopped")["problem"])
+    with east.link.cut():
+        west.do("mirror promote m --accept-loss")
+    assert west.do("read jobs") == "precious\n"
+    west.do("mirror delete m --yes m")
+
+
+def test_a_full_site_removes_the_finished_jobs_that_nothing_waits_for(node: Node) -> None:
+    east, west = Site(node, "room"), Site(WEST, "room")
+    east.do("stream ensure jobs --retention acked --remove-acked")
+    east.do("group ensure jobs g --dlq dead")
+    east.do("pub jobs bad")
+    east.do("consume jobs -g g -n 1 --reject")
+    fill_quota(east, west, "jobs")
+    with east.link.cut():
+        east.do("pub jobs next")
+        east.do("consume jobs -g g -n 30")
+    wait_for(lambda: west.ask("stream info jobs")["next_offset"] == 33)
+    assert west.do("read jobs --from 32") == "next\n"
     west.do("mirror delete m --yes m")
 
 
