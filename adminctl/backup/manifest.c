@@ -144,6 +144,35 @@ static void put_targets(struct output *out, const struct backup *self)
     output_end(out);
 }
 
+static void put_group(struct output *out, const struct backup_group *group)
+{
+    output_object(out, NULL);
+    output_text(out, "name", span_of(group->name));
+    output_number(out, "version", group->version);
+    if (group->has_position) {
+        output_number(out, "position", group->position);
+    }
+    if (group->moved_from != 0) {
+        output_number(out, "moved_from", group->moved_from);
+    }
+    if (group->bypassed_first != 0) {
+        output_number(out, "bypassed_first", group->bypassed_first);
+        output_number(out, "bypassed_last", group->bypassed_last);
+    }
+    if (group->epoch != 0) {
+        output_number(out, "epoch", group->epoch);
+    }
+    if (group->has_note) {
+        put_note(out, group);
+    }
+    if (group->dead_list.size != 0) {
+        put_base64(out, "dead_list_base64", &group->dead_list);
+    }
+    output_boolean(out, "paused", group->paused);
+    put_spec(out, &group->spec->base);
+    output_end(out);
+}
+
 void backup_write(const struct backup *self, struct buf *json)
 {
     struct output *out = output_new(OUTPUT_JSON);
@@ -196,32 +225,7 @@ void backup_write(const struct backup *self, struct buf *json)
     }
     output_list(out, "groups");
     for (size_t i = 0; i < self->group_count; i++) {
-        const struct backup_group *group = &self->groups[i];
-        output_object(out, NULL);
-        output_text(out, "name", span_of(group->name));
-        output_number(out, "version", group->version);
-        if (group->has_position) {
-            output_number(out, "position", group->position);
-        }
-        if (group->moved_from != 0) {
-            output_number(out, "moved_from", group->moved_from);
-        }
-        if (group->bypassed_first != 0) {
-            output_number(out, "bypassed_first", group->bypassed_first);
-            output_number(out, "bypassed_last", group->bypassed_last);
-        }
-        if (group->epoch != 0) {
-            output_number(out, "epoch", group->epoch);
-        }
-        if (group->has_note) {
-            put_note(out, group);
-        }
-        if (group->dead_list.size != 0) {
-            put_base64(out, "dead_list_base64", &group->dead_list);
-        }
-        output_boolean(out, "paused", group->paused);
-        put_spec(out, &group->spec->base);
-        output_end(out);
+        put_group(out, &self->groups[i]);
     }
     output_end(out);
     output_end(out);
@@ -447,6 +451,32 @@ static int finish_reading(struct reading *reading, struct backup *self, bool ref
     return 0;
 }
 
+/* Return the member that holds a numeric field of the manifest. NULL: it is another field. */
+static uint64_t *number_named(struct backup *self, struct text field)
+{
+    const struct {
+        const char *name;
+        uint64_t *member;
+    } numbers[] = {
+        {"version", &self->version},
+        {"timers", &self->timers},
+        {"fork", &self->fork},
+        {"first_offset", &self->first_offset},
+        {"next_offset", &self->next_offset},
+        {"end_offset", &self->next_offset},
+        {"removed", &self->removed},
+        {"moved_from", &self->moved_from},
+        {"own_end", &self->own_end},
+        {"series_us", &self->series_us},
+    };
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(*numbers); i++) {
+        if (is(field, numbers[i].name)) {
+            return numbers[i].member;
+        }
+    }
+    return NULL;
+}
+
 int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem)
 {
     struct reading reading = {.parser = {.at = json->data, .end = json->data + json->size},
@@ -457,20 +487,19 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
     struct text field;
     (void) parser_expect(parser, '{');
     for (bool first = true; parser_next_field(parser, first, &field); first = false) {
-        if (is(field, "name") && self.name == NULL) {
+        uint64_t *number = number_named(&self, field);
+        if (number != NULL) {
+            *number = take_number(parser);
+        } else if (is(field, "name") && self.name == NULL) {
             self.name = take_value(parser);
         } else if (is(field, "stream_id")) {
             take_stream_id(parser, &self.stream_id);
-        } else if (is(field, "version")) {
-            self.version = take_number(parser);
         } else if (is(field, "source_id_base64")) {
             take_base64(parser, &self.source_id);
         } else if (is(field, "timer_mark_base64")) {
             take_base64(parser, &self.timer_mark);
         } else if (is(field, "origins")) {
             take_into(parser, &self.origins);
-        } else if (is(field, "timers")) {
-            self.timers = take_number(parser);
         } else if (is(field, "mirror")) {
             take_into(parser, &self.mirror);
         } else if (is(field, "feeds")) {
@@ -478,14 +507,6 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
             self.has_feeds = true;
         } else if (is(field, "refuses_ids")) {
             refuses_ids = take_number(parser) != 0;
-        } else if (is(field, "fork")) {
-            self.fork = take_number(parser);
-        } else if (is(field, "first_offset")) {
-            self.first_offset = take_number(parser);
-        } else if (is(field, "removed")) {
-            self.removed = take_number(parser);
-        } else if (is(field, "next_offset") || is(field, "end_offset")) {
-            self.next_offset = take_number(parser);
         } else if (is(field, "spec") && self.spec == NULL) {
             LOCAL_MESSAGE(ProtobufCMessage, saved);
             saved = take_spec(&reading, &railgun__stream_spec__descriptor);
@@ -494,12 +515,6 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
             self.spec->epochs_above = take_number(parser);
         } else if (is(field, "groups") && self.groups == NULL) {
             take_list(&reading, &self, take_group);
-        } else if (is(field, "moved_from")) {
-            self.moved_from = take_number(parser);
-        } else if (is(field, "own_end")) {
-            self.own_end = take_number(parser);
-        } else if (is(field, "series_us")) {
-            self.series_us = take_number(parser);
         } else if (is(field, "targets")) {
             take_list(&reading, &self, take_target);
         } else if (is(field, "exchanges")) {

@@ -326,6 +326,7 @@ int handle_timers(struct session *self, const struct frame_view *view, struct pa
     if (result != 0) {
         return result;
     }
+    INVARIANT(table != NULL);
     bool asks = timers_only_asks(ask.op);
     struct rules_wish wish = {asks ? ACCESS_SUB : ACCESS_PUB, RULES_STREAM, table->name, {0}};
     /* Nobody may write to the relay of AMQP. But who may purge it may also cancel one message. */
