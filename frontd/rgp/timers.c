@@ -19,6 +19,7 @@
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
 #include "frontd/stream/to_logd.h"
+#include "common/base/invariant.h"
 
 #define OP(name)  RAILGUN__TIMERS__OP__##name
 #define BUS(name) RAILGUN__BUS_TYPE__BUS_##name
