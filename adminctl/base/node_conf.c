@@ -184,12 +184,26 @@ int node_conf_load_text(const char *name, const char *path, size_t size_max, str
     return 0;
 }
 
+int node_conf_load_secret(const char *option, const char *path, size_t size_max, struct buf *out)
+{
+    LOCAL_SECRET(file);
+    int error = node_conf_load(path, size_max, &file);
+    if (error != 0) { /* the path is not shown: it may be the secret itself */
+        return ctl_refuse(ERR_IO, "cannot read the file of %s: %s", option, strerror(error));
+    }
+    struct span rest = text_skip_bom(buf_span(&file));
+    if (text_has_bom(rest) || span_find(rest, '\0') != rest.size) {
+        return ctl_refuse(ERR_USAGE, "%s, line 1: " TEXT_NOT_UTF8, path);
+    }
+    text_append_lines(rest, out);
+    return 0;
+}
+
 int node_conf_secret(const char *option, const char *path, struct buf *out)
 {
     enum { SECRET_FILE_MAX = 32768 };
     LOCAL_SECRET(text);
-    int result =
-        node_conf_load_text(STR_FORMAT(64, "the file of %s", option), path, SECRET_FILE_MAX, &text);
+    int result = node_conf_load_secret(option, path, SECRET_FILE_MAX, &text);
     buf_append(out, text_trim(buf_span(&text)));
     return result;
 }

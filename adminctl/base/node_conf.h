@@ -35,6 +35,9 @@ int node_conf_load(const char *path, size_t size_max, struct buf *out);
  * `name`: the path that was given for a secret may be the secret itself. Returns 0, or an exit code
  * after printing the error. */
 int node_conf_load_text(const char *name, const char *path, size_t size_max, struct buf *out);
+/* Read the file that this option names. A secret may have any bytes, so only UTF-16 is refused.
+ * The BOM and the line ends are treated as in text. Returns 0 or an exit code. */
+int node_conf_load_secret(const char *option, const char *path, size_t size_max, struct buf *out);
 /* Read the trimmed text of the file that this option names. Returns 0 or an exit code. */
 int node_conf_secret(const char *option, const char *path, struct buf *out);
 

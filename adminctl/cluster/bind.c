@@ -60,8 +60,7 @@ static const char *take_password(struct span text, struct password_room *room,
 static int read_secret(struct password_room *room, Railgun__UserBinding *binding)
 {
     LOCAL_SECRET(text);
-    int result =
-        node_conf_load_text("the file of --secret-file", given_secret_file, FILE_BYTES_MAX, &text);
+    int result = node_conf_load_secret("--secret-file", given_secret_file, FILE_BYTES_MAX, &text);
     if (result != 0) {
         return result;
     }

@@ -28,7 +28,7 @@ static int kafka_secret_make(const char *path, struct span text, struct buf *sec
 int mirror_secret_read(const char *from, const char *path, struct buf *secret)
 {
     LOCAL_SECRET(text);
-    int result = node_conf_load_text("the file of --secret-file", path, FILE_BYTES_MAX, &text);
+    int result = node_conf_load_secret("--secret-file", path, FILE_BYTES_MAX, &text);
     if (result != 0) {
         return result;
     }

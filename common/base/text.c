@@ -30,15 +30,20 @@ unsigned text_decode(struct span file, struct buf *out)
             return line;
         }
     }
-    (void) buf_reserve(out, file.size + 4); /* so the text is never moved */
-    for (rest = text_skip_bom(file); rest.size != 0;) {
+    text_append_lines(text_skip_bom(file), out);
+    return 0;
+}
+
+void text_append_lines(struct span text, struct buf *out)
+{
+    (void) buf_reserve(out, text.size + 4); /* so the text is never moved */
+    for (struct span rest = text; rest.size != 0;) {
         bool has_return = span_find(rest, '\r') != rest.size;
         buf_append(out, str_take(&rest, '\r'));
         if (has_return && !span_begins_with(rest, span_of("\n"))) {
             buf_append_byte(out, '\n');
         }
     }
-    return 0;
 }
 
 static bool is_space(uint8_t byte)

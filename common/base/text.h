@@ -17,6 +17,8 @@
  * the first line that text_is_utf8 refuses, and then appends nothing. No copy of the text is left
  * in freed memory, so it may be a secret. */
 __attribute__((warn_unused_result)) unsigned text_decode(struct span file, struct buf *out);
+/* Append any bytes, with \n for each line end. No copy is left in freed memory. */
+void text_append_lines(struct span text, struct buf *out);
 
 /* Is it valid UTF-8 without a NUL? The NULs give away UTF-16 that has no BOM. */
 bool text_is_utf8(struct span text);

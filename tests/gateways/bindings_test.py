@@ -32,7 +32,7 @@ def test_a_password_is_read_as_editors_and_shells_save_it(node: Node) -> None:
         password = f"{encoding} #1" + " grün" * (encoding != "ascii")
         assert bind(node, "shop", "password:Jörg K", (password + end).encode(encoding)) == (0, "")
         assert logs_in(node, "Jörg K", password)
-    for encoding in "utf-16", "utf-16-le", "latin-1":
+    for encoding in "utf-16", "utf-16-le":
         code, said = bind(node, "shop", "password:ann", "grün".encode(encoding))
         assert code == 2 and "line 1: not UTF-8" in said
     assert "white space" in bind(node, "shop", "password:ann", b" spaces \n")[1]
