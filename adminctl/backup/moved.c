@@ -268,7 +268,8 @@ static int find_end(struct ctl *ctl, const struct backup_target *target, uint64_
     const Railgun__StreamInfo *stream = found != NULL ? found->stream : NULL;
     *ret_is_back = stream != NULL && stream->spec != NULL;
     if (*ret_is_back && span_equal(bytes_of(stream->stream_id), uuid_span(&target->stream_id))) {
-        *ret_end = stream->next_offset;
+        /* The original target has all that was moved before the series began. */
+        *ret_end = max_u64(stream->next_offset, target->repeats_from);
         return 0;
     }
     *ret_end = *ret_is_back ? restored_end(stream->spec) : 0;
