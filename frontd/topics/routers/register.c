@@ -90,6 +90,7 @@ static void routers_take_out(struct routers *self, struct registration *registra
 {
     for (unsigned i = 0; i < self->known_count; i++) {
         struct router *router = self->known[i];
+        INVARIANT(router != NULL);
         if (router != refused_by && router_was_told(router, registration)) {
             bytes_put_u64(buf_reserve(&router->removals, ID_SIZE), registration->id);
             buf_advance(&router->removals, ID_SIZE);
