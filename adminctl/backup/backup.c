@@ -469,8 +469,8 @@ static int write_waiting_runs(struct writing *self)
 
 /* --- the command --- */
 
-/* Write the records that are on their way into or out of the stream: the waiting runs of its timers,
- * and then the messages that it has moved. A restore may omit the chunks of the latter. */
+/* Write the records that are on their way into or out of the stream: the waiting runs of its
+ * timers, and then the messages that it has moved. A restore may omit the chunks of the latter. */
 static int write_records_in_transit(struct writing *self)
 {
     int result = transactions_await_outputs(self->ctl, &self->backup);

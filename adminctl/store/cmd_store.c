@@ -347,7 +347,8 @@ static int check_recent_changes(struct ctl *ctl, const struct lost_copy *copy)
     return result;
 }
 
-/* Check that the master keys open all that a restore would read. `copy` gets the catalogue's copy. */
+/* Check that the master keys open all that a restore would read. `copy` gets the catalogue's
+ * copy. */
 static int check_all(struct ctl *ctl, struct span masters, struct lost_copy *copy,
                      const char *remedy)
 {

@@ -387,7 +387,8 @@ static const char *choose(struct admin *self, const struct session *session,
                       "undelete --id` or `adminctl stream delete --now --id`";
 }
 
-/* Check that the client may change each partition, before any is changed. Returns a frame result. */
+/* Check that the client may change each partition, before any is changed. Returns a frame
+ * result. */
 static int check_parts(struct admin *self, struct session *session, const struct frame_view *view)
 {
     int result = 0;

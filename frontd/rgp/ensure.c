@@ -143,7 +143,8 @@ static bool makes_queue_keep(struct session *self, const Railgun__Ensure *ensure
                                ensure->stream->retention != retention));
 }
 
-/* Check the names of an Ensure, and the rights that its settings need. Returns 0 or FRAME_ANSWERED. */
+/* Check the names of an Ensure, and the rights that its settings need. Returns 0 or
+ * FRAME_ANSWERED. */
 static int check_change(struct session *self, const struct frame_view *view,
                         const Railgun__Ensure *ensure, struct ensure_allowed *ret_allowed)
 {

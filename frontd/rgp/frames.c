@@ -260,7 +260,8 @@ static int session_admit(struct session *self, const struct frame_view *view)
     return frame_admit(self, view, frame_kind_of(view));
 }
 
-/* Do logins or the `cluster` commands need this frame? Only such frames are served at an old level. */
+/* Do logins or the `cluster` commands need this frame? Only such frames are served at an old
+ * level. */
 static bool is_for_cluster_commands(const struct frame_view *view)
 {
     if (view->field == BODY(DESCRIBE)) {

@@ -20,7 +20,8 @@ struct session *session_accept(struct frontd *frontd, int fd, const struct limit
 bool session_open_owner(struct frontd *frontd, int fd, const struct limits_address *address,
                         const char *address_text);
 /* Handle a client's frame, without its length. The frames of all protocols pass here. Returns like
- * conn_events.on_frame: 0 also for a frame that was refused. Never call it from inside an outlet. */
+ * conn_events.on_frame: 0 also for a frame that was refused. Never call it from inside an
+ * outlet. */
 int session_frame(void *session, struct span frame, struct payload *owner);
 /* The last step of session_frame, for a frame in which each name means one stream (partitions.h):
  * check rights and quotas, and call the frame's handler. */

@@ -1,6 +1,6 @@
 /* publish: handles Publish, the hot path of records to a stream. handle_publish has three steps:
- * is the frame valid, may its records be stored, and send them to logd (stream/to_logd.h). The batch
- * goes on as the bytes that were read from the socket; logd checks each record. */
+ * is the frame valid, may its records be stored, and send them to logd (stream/to_logd.h). The
+ * batch goes on as the bytes that were read from the socket; logd checks each record. */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"

@@ -84,8 +84,8 @@ uint32_t comeback_return_ms(const struct channel *channel)
 
 /* End the channel if a repeated acknowledgement could do harm, and return true then. A client
  * without Hello.drops_copies may repeat a sync acknowledgement after EVENT_REWOUND, and show the
- * message again. In a keyed group, a late acknowledgement must not free a key whose message has come
- * again. */
+ * message again. In a keyed group, a late acknowledgement must not free a key whose message has
+ * come again. */
 static bool cancel_if_unsure(struct channel *channel)
 {
     if (!channel->comeback.is_keyed &&

@@ -21,8 +21,8 @@ struct stored *stored_new(struct frontd *frontd);
 /* The catalogue has changed. */
 void stored_catalog_changed(struct stored *self);
 /* Check that the quota of bytes lets the frame add records to this stream. Returns a frame result:
- * ERR_AGAIN while the namespace is counted. With `may_be_done`, a refusal is TIMEOUT. A `batch` that
- * only deletes keys passes; it may be empty. */
+ * ERR_AGAIN while the namespace is counted. With `may_be_done`, a refusal is TIMEOUT. A `batch`
+ * that only deletes keys passes; it may be empty. */
 MUST_USE int stored_admit(struct session *session, const struct frame_view *view,
                           const struct catalog_stream *stream, struct span batch, bool may_be_done);
 /* Has the namespace reached its quota of bytes? */

@@ -12,7 +12,8 @@ void group_patch_take(struct group_state *self, const struct group_state *other,
 /* Make [first, last] pending again, also if there are dead letters among them. */
 void group_patch_undo(struct group_state *self, uint64_t first, uint64_t last);
 
-/* Get the next part of `map` in the window, which then begins after that part. `map` may be NULL. */
+/* Get the next part of `map` in the window, which then begins after that part. `map` may be
+ * NULL. */
 bool patch_next_run(const struct ranges *map, struct range *window, struct range *ret_run);
 
 #endif

@@ -47,7 +47,8 @@ def check_stored_data(folder: str, arguments: Namespace) -> None:
 def raise_level(cluster: Cluster, pipeline: Pipeline) -> None:
     """Only node 2 is upgraded. It waits for the command, unless it wins an election first."""
     def is_raised() -> bool:
-        return f'"level": {SERVING_LEVEL}' in cluster.run(1, '-o', 'json', 'cluster', 'status').stdout
+        status = cluster.run(1, '-o', 'json', 'cluster', 'status').stdout
+        return f'"level": {SERVING_LEVEL}' in status
 
     wait_for(lambda: is_raised() or 'old_level' in cluster.run(2, '-o', 'json', 'status').stdout,
              lambda: f'the upgraded node does not say why it waits: {cluster.said}')
