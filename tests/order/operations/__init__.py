@@ -1,0 +1,10 @@
+"""operations: what is tried. scene.py says how to write an operation."""
+
+import importlib
+import pkgutil
+
+
+def load() -> None:
+    """Fill scene.OPERATIONS from all files of this folder."""
+    for module in pkgutil.iter_modules(__path__):
+        importlib.import_module(f"{__name__}.{module.name}")
