@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan \
-        laws beside-kafka beside-nats beside-rabbit kills damage partitions kafka-storms kafka-txn-storms jetstream-storms amqp-storms planted store caches fuzz fuzz-bins docs compat lint
+        laws order beside-kafka beside-nats beside-rabbit kills damage partitions kafka-storms kafka-txn-storms jetstream-storms amqp-storms planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c tests/unit/*/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -48,7 +48,8 @@ $(B)/tests/system/system: $(call objects,tests/system/*) $(TEST_LIB) $(COMMON_LI
 # Daemons of system tests load it, so that the test can set their clocks and slow down their disks.
 $(B)/tests/machine.so: tests/machine/daemon.c tests/machine/daemon.h
 $(B)/tests/stalls.so: tests/machine/stalls.c
-$(B)/tests/machine.so $(B)/tests/stalls.so:
+$(B)/tests/injector.so: tests/order/injector.c common/bus/head.h
+$(B)/tests/machine.so $(B)/tests/stalls.so $(B)/tests/injector.so:
 	@mkdir -p $(@D)
 	$(call say,link,$@)
 	$(Q)$(CC) -std=c17 -D_GNU_SOURCE -I. $(WARN) -O1 -g -shared -fPIC -o $@ $<
@@ -175,6 +176,11 @@ laws: ## check seven laws with drawn settings on real daemons; MINUTES=n: with n
 	@PYTHONPATH=tests /usr/bin/python3 -Bm laws $(or $(BIN),$(B)/bin) $(B)/tests/machine.so \
 	    --seed=$(if $(MINUTES)$(SEED),$(FIRST),1) --minutes=$(or $(MINUTES),0) --round=$(ROUND) --stream=$(STREAM) \
 	    $(TEST_JOBS:%=--jobs=%) $(EARLIER:%=--earlier=build/compat/%/bin) $(if $(TRACE),--trace) $(if $(KEEP_GOING),--keep-going)
+order: ## try each operation with one fault at each of its messages between daemons; ONLY=purge/far/cut: those trials; SAMPLE=n operations; also NODES=1 or 3, SEED, TRACE=1, BIN=folder
+	@sh tests/lib/deps.sh check
+	@$(BUILD_NOW) $(if $(BIN),,all) $(B)/tests/injector.so
+	@PYTHONPATH=tests /usr/bin/python3 -Bm order $(or $(BIN),$(B)/bin) $(B)/tests/injector.so --only='$(ONLY)' \
+	    $(NODES:%=--nodes=%) $(SAMPLE:%=--sample=%) $(if $(SEED),--seed=$(FIRST)) $(TEST_JOBS:%=--jobs=%) $(if $(TRACE),--trace)
 beside-kafka: ## give the same drawn operations to Apache Kafka and to Railgun; MINUTES=n: with new seeds; also NODES, ROUND, STORY, PERCENT, TRACE=1, KEEP_GOING=1, BIN=folder
 	@$(if $(BIN),,sh tests/lib/deps.sh check && $(BUILD_NOW) all)
 	@bash tests/beside_kafka/run.sh $(or $(BIN),$(B)/bin) $(if $(MINUTES)$(SEED),$(FIRST),1) $(or $(MINUTES),0)

@@ -49,6 +49,7 @@ mirror-storms   mirror-storms
 timer-storms    timer-storms
 amqp-storms     amqp-storms BUILD=debug
 laws            laws SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
+order           order BUILD=release
 going-back      laws SEED=$FIRST EARLIER=f499b275 KEEP_GOING=1
 beside-kafka    beside-kafka SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
 beside-nats     beside-nats SEED=$FIRST MINUTES=${MINUTES:-30}
@@ -70,7 +71,7 @@ while read -r part words; do
     [[ $words == *BUILD=* ]] || words+=" BUILD=release"
     echo "$part: make FIRST=$FIRST $words"
     if sh -c "make --no-print-directory FIRST=$FIRST $words" > "$log" 2>&1 < /dev/null &&
-        ! grep -aqE '^skipped( debian| laws)?:' "$log"; then # a whole step that cannot run has not passed
+        ! grep -aqE '^skipped( debian| laws| order)?:' "$log"; then # a whole step that cannot run has not passed
         passed=$((passed + 1))
         grep -a '^skipped\|^late' "$log"
         echo "ok $part, $((SECONDS - start)) s"
