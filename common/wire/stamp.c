@@ -13,7 +13,7 @@ void stamp_append(struct buf *message, const struct stamp *stamp)
     size_t begin = pb_begin(message, STAMP_FIELD);
     VIEW_WRITE(message, stamp, .origin = stamp->origin, .number = stamp->number,
                .oldest = stamp->oldest, .again = stamp->again, .life_ms = stamp->life_ms,
-               .patience_ms = stamp->patience_ms, .term = stamp->term);
+               .patience_ms = stamp->patience_ms, .term = stamp->term, .revision = stamp->revision);
     pb_end(message, begin);
 }
 
@@ -45,7 +45,8 @@ struct stamp stamp_read(struct span message)
                           .again = view.again,
                           .life_ms = view.life_ms,
                           .patience_ms = view.patience_ms,
-                          .term = view.term};
+                          .term = view.term,
+                          .revision = view.revision};
 }
 
 void stamp_strip(struct buf *message)

@@ -27,6 +27,8 @@ struct stamp {
     /* From that arrival until the deadline of this attempt. Only the catalogue reads it. */
     uint64_t patience_ms;
     uint64_t term; /* only logd reads it: the leader's term that this attempt is for; 0: any */
+    /* Only the catalogue reads it: the revision that frontd had when the change arrived. */
+    uint64_t revision;
 };
 
 /* Append the stamp to a well-formed message. Appends nothing if its origin is 0. */
