@@ -15,7 +15,7 @@ enum err_class {
     ERR_CLASS_RETRY,  /* the request had no effect; try again after a back-off */
     /* the outcome is unknown; repeat only with message IDs or an expected offset */
     ERR_CLASS_UNSURE,
-    ERR_CLASS_LOCAL, /* only used inside one process: never sent to a client */
+    ERR_CLASS_LOCAL, /* only used inside a process, or between daemons: never sent to a client */
 };
 
 /* X(number, SYMBOL, class, meaning, remedy) */
@@ -136,7 +136,11 @@ enum err_class {
       "see docs/internals/disk-format.md; a newer version may be needed")                          \
     X(609, WRONG_CLUSTER, LOCAL, "this belongs to another cluster",                                \
       "check the data and run directories of the configuration")                                   \
-    X(610, REMOVED, LOCAL, "the record was removed", "continue after it")
+    X(610, REMOVED, LOCAL, "the record was removed", "continue after it")                          \
+    X(611, EXPIRED, LOCAL, "the request's deadline passed before it began; nothing was done",      \
+      "try again")                                                                                 \
+    X(612, SUPERSEDED, LOCAL, "its object was changed while the request waited; nothing was done", \
+      "look at the object, and try again if the change is still wanted")
 
 #define ERR_ENUM(number, symbol, class, meaning, remedy) ERR_##symbol = -(number),
 enum err { ERR_TABLE(ERR_ENUM) };

@@ -21,6 +21,11 @@
  * So ZeroMQ's high-water marks, which are above the windows, are never reached. If a send fails
  * anyway, the session ends, so both sides know.
  *
+ * Deadlines: a request that `expires` carries its deadline, and is never delivered after it
+ * (peer_clock.h). A handler that queues a request calls bus_deadline_has_passed before it begins
+ * the work, and then refuses with ERR_EXPIRED. The sender gets that refusal as BUS_FAILED, never as
+ * a reply.
+ *
  * Format: one ZeroMQ frame with a head of BUS_HEAD_SIZE bytes (head.h), the meta, and a body of up
  * to BUS_INLINE_MAX bytes. A larger body is a second frame, sent from the slice without copying;
  * between nodes it is several frames.
@@ -51,9 +56,18 @@ struct bus_message {
     struct span meta;
     struct slice body;
     uint64_t ticket; /* used by bus_reply and bus_release */
+    /* From this time of bus_clock_ms on, the sender may have given up. 0: it does not expire. */
+    uint64_t deadline_ms;
     bool is_request;
     bool held;
 };
+
+/* The clock of deadlines. Unlike loop_now_ms, it runs during a turn and while the machine sleeps. */
+uint64_t bus_clock_ms(void);
+/* These take bus_message.deadline_ms. */
+bool bus_deadline_has_passed(uint64_t deadline_ms);
+/* The timeout for passing a request on: at most `max_ms`, and 0 if the deadline has passed. */
+uint64_t bus_deadline_left_ms(uint64_t deadline_ms, uint64_t max_ms);
 
 /* A message to send. `meta` is copied; `body` is referenced until ZeroMQ has sent it. */
 struct bus_outgoing {
@@ -62,11 +76,12 @@ struct bus_outgoing {
     int status; /* used only in replies */
     struct span meta;
     struct slice body; /* the bus takes its own reference */
+    bool expires;      /* the request is a change, and must not begin after its timeout */
 };
 
 enum bus_outcome {
     BUS_OK,      /* the peer answered: see reply->status */
-    BUS_FAILED,  /* certainly not done: the request never left this process */
+    BUS_FAILED,  /* certainly not done: the request was not sent, or it expired at the peer */
     BUS_UNKNOWN, /* the request was sent, then the session ended or the deadline passed */
 };
 
@@ -152,10 +167,11 @@ bool bus_link_has_credit(const struct bus_link *link, uint64_t body_bytes);
 typedef void bus_done_fn(void *ud, enum bus_outcome outcome, const struct bus_message *reply);
 
 /* Send a request. If it returns 0, `done` will be called exactly once, never inside this call: with
- * BUS_OK and the reply, or with BUS_UNKNOWN (reply NULL) if the session ends or `timeout_ms` (> 0)
- * passes first. A late reply is dropped. After an error nothing was sent and `done` is not called:
- * ERR_AGAIN (no credit), ERR_CLOSED (`link` is NULL), ERR_TOO_LARGE. *ret_id is for
- * bus_request_cancel; ret_id may be NULL. */
+ * BUS_OK and the reply; with BUS_FAILED (reply NULL) if the peer says that it has expired; or with
+ * BUS_UNKNOWN (reply NULL) if the session ends or `timeout_ms` (> 0) passes first. A late reply is
+ * dropped. After an error nothing was sent and `done` is not called: ERR_AGAIN (no credit),
+ * ERR_CLOSED (`link` is NULL), ERR_TOO_LARGE. *ret_id is for bus_request_cancel; ret_id may be
+ * NULL. */
 int bus_request(struct bus_link *link, const struct bus_outgoing *out, uint64_t timeout_ms,
                 bus_done_fn *done, void *ud, uint64_t *ret_id);
 /* Cancel a request: `done` will not be called. Does nothing if the request has ended. */
@@ -188,6 +204,7 @@ struct bus_stats {
     uint64_t stale;     /* dropped messages of sessions that have ended */
     /* replies dropped because the deadline had passed or the request was cancelled */
     uint64_t late;
+    uint64_t expired; /* requests that this process refused because their deadline had passed */
     uint64_t refused; /* sessions that this process refused */
     uint64_t silent;  /* sessions that it ended because the peer was silent */
 };

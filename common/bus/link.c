@@ -3,9 +3,11 @@
  * once, whatever the handlers do. */
 #include "common/bus/private.h"
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/run/turns.h"
 #include "common/wire/client.view.h"
@@ -394,6 +396,25 @@ void bus_link_deliver(struct bus_link *link, const struct bus_head *head,
     ticket_settle(ticket);
 }
 
+uint64_t bus_clock_ms(void)
+{
+    return timesource_boot_us(timesource_system()) / 1000;
+}
+
+bool bus_deadline_has_passed(uint64_t deadline_ms)
+{
+    return bus_deadline_left_ms(deadline_ms, 1) == 0;
+}
+
+uint64_t bus_deadline_left_ms(uint64_t deadline_ms, uint64_t max_ms)
+{
+    if (deadline_ms == 0) {
+        return max_ms;
+    }
+    uint64_t now_ms = bus_clock_ms();
+    return now_ms < deadline_ms ? min_u64(deadline_ms - now_ms, max_ms) : 0;
+}
+
 void bus_message_hold(struct bus_message *message)
 {
     message->held = true;
@@ -460,7 +481,11 @@ void bus_link_deliver_reply(struct bus_link *link, const struct bus_head *head,
         link->bus->stats.late++;
         return;
     }
-    call_finish(call, BUS_OK, message);
+    if (message->status == ERR_EXPIRED) {
+        call_finish(call, BUS_FAILED, NULL);
+    } else {
+        call_finish(call, BUS_OK, message);
+    }
 }
 
 /* --- for other modules --- */

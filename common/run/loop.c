@@ -31,6 +31,7 @@
 #include "common/store/fs.h"
 
 enum { LOOP_EVENTS_MAX = 256, LOOP_WAIT_MS_MAX = 3600 * 1000 };
+enum { STALL_US = 50 * 1000 }; /* a shorter delay of input does not count */
 enum { CHORES_US_MIN = 1000, CHORES_US_MAX = 5000 };
 
 enum loop_kind { LOOP_KIND_SIGNAL, LOOP_KIND_WAKE, LOOP_KIND_FD, LOOP_KIND_SOCKET };
@@ -79,6 +80,8 @@ struct loop {
     struct vigil vigil;
     bool stopping;
     uint64_t now_us;
+    uint64_t stalled_us; /* the start of a stall whose input this turn may get; 0: none */
+    bool has_seen_all;   /* the last wait has reported all descriptors that were ready */
     struct wheel *wheel;
     struct list fds;
     struct list sockets;
@@ -181,6 +184,11 @@ uint64_t loop_now_ms(const struct loop *self)
 uint64_t loop_now_us(const struct loop *self)
 {
     return self->now_us;
+}
+
+uint64_t loop_input_since_ms(const struct loop *self)
+{
+    return (self->stalled_us != 0 ? self->stalled_us : self->now_us) / 1000;
 }
 
 /* --- descriptors --- */
@@ -484,13 +492,12 @@ static void loop_take_wake(struct loop *self)
 
 /* --- the turn --- */
 
-static int loop_timeout_ms(const struct loop *self, bool sockets_ready)
+static int loop_timeout_ms(const struct loop *self, bool sockets_ready, uint64_t now_us)
 {
     if (sockets_ready || self->deferred.count != 0 || chores_are_waiting(&self->chores)) {
         return 0;
     }
     uint64_t due_ms = wheel_next_due_ms(self->wheel);
-    uint64_t now_us = timesource_monotonic_us(timesource_system());
     if (due_ms == UINT64_MAX) {
         return -1;
     }
@@ -499,6 +506,28 @@ static int loop_timeout_ms(const struct loop *self, bool sockets_ready)
     }
     uint64_t wait_ms = (due_ms * 1000 - now_us + 999) / 1000; /* rounded up */
     return wait_ms < LOOP_WAIT_MS_MAX ? (int) wait_ms : LOOP_WAIT_MS_MAX;
+}
+
+/* Wait for events, set the turn's time, and notice a stall: the last turn was long, the wait was
+ * interrupted (as after SIGSTOP), or it has ended late. Returns the number of events. */
+static int loop_wait(struct loop *self, struct epoll_event events[LOOP_EVENTS_MAX])
+{
+    bool sockets_ready = loop_ask_sockets(self);
+    uint64_t last_turn_us = self->now_us;
+    uint64_t began_us = clock_now_us();
+    bool is_behind = self->stalled_us != 0 && !self->has_seen_all;
+    int timeout_ms = is_behind ? 0 : loop_timeout_ms(self, sockets_ready, began_us);
+    int count = vigil_wait(&self->vigil, self->epoll_fd, events, LOOP_EVENTS_MAX, timeout_ms);
+    INVARIANT(count >= 0 || errno == EINTR); /* any other error is a bug */
+    loop_refresh(self);
+    uint64_t slept_us = count < 0 ? 0 : self->now_us - began_us;
+    bool is_late = timeout_ms >= 0 && slept_us > (uint64_t) timeout_ms * 1000 + STALL_US;
+    if (!is_behind) {
+        bool has_stalled = is_late || self->now_us - slept_us > last_turn_us + STALL_US;
+        self->stalled_us = has_stalled ? last_turn_us : 0;
+    }
+    self->has_seen_all = count >= 0;
+    return count < 0 ? 0 : count;
 }
 
 static void loop_call_fds(struct loop *self, const struct epoll_event *events, int count)
@@ -531,14 +560,7 @@ void loop_turn(struct loop *self)
     struct epoll_event events[LOOP_EVENTS_MAX];
 
     struct chores *outer = chores_enter(&self->chores);
-    bool sockets_ready = loop_ask_sockets(self);
-    int timeout_ms = loop_timeout_ms(self, sockets_ready);
-    int count = vigil_wait(&self->vigil, self->epoll_fd, events, LOOP_EVENTS_MAX, timeout_ms);
-    if (count < 0) {
-        INVARIANT(errno == EINTR); /* any other error is a bug */
-        count = 0;
-    }
-    loop_refresh(self);
+    int count = loop_wait(self, events);
     turns_begin(self->now_us);
     for (int i = 0; i < count; i++) {
         const struct loop_source *source = events[i].data.ptr;

@@ -44,6 +44,9 @@ void loop_expect_pause(struct loop *self);
 /* The monotonic time at the start of this turn. */
 uint64_t loop_now_ms(const struct loop *self);
 uint64_t loop_now_us(const struct loop *self);
+/* The earliest time at which the input of this turn can have arrived. That is loop_now_ms, unless
+ * the loop has just stood still or had a long turn: then it is the start of that stall. */
+uint64_t loop_input_since_ms(const struct loop *self);
 
 /* --- descriptors (epoll, level-triggered) --- */
 enum { LOOP_READ = 1, LOOP_WRITE = 2, LOOP_HANGUP = 4 }; /* HANGUP is always reported */

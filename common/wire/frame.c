@@ -1,5 +1,5 @@
 /* frame: the outer layer of the client protocol: the length before each Frame, and the Frame's own
- * three fields. Owns nothing. Must never allocate memory for a length that a peer announced. */
+ * fields. Owns nothing. Must never allocate memory for a length that a peer announced. */
 #include "common/wire/frame.h"
 
 #include "common/base/bytes.h"
@@ -30,8 +30,8 @@ int frame_split(struct span received, uint32_t size_max, struct span *ret_body, 
     return 0;
 }
 
-size_t frame_put_head(uint8_t out[FRAME_HEAD_SIZE_MAX], uint32_t channel, uint64_t corr,
-                      uint32_t field, size_t body_size)
+static size_t put_head(uint8_t out[FRAME_HEAD_SIZE_MAX], uint32_t channel, uint64_t corr,
+                       uint32_t timeout_ms, uint32_t field, size_t body_size)
 {
     INVARIANT(field != 0);
     INVARIANT(field <= PB_NUMBER_MAX);
@@ -44,6 +44,9 @@ size_t frame_put_head(uint8_t out[FRAME_HEAD_SIZE_MAX], uint32_t channel, uint64
     if (corr != 0) {
         at = pb_put_varint(pb_put_tag(at, FRAME__CORR, PB_VARINT), corr);
     }
+    if (timeout_ms != 0) {
+        at = pb_put_varint(pb_put_tag(at, FRAME__TIMEOUT_MS, PB_VARINT), timeout_ms);
+    }
     at = pb_put_varint(pb_put_tag(at, field, PB_BYTES), body_size);
     size_t head = (size_t) (at - start);
     INVARIANT(body_size <= FRAME_SIZE_MAX_HARD - head);
@@ -51,12 +54,24 @@ size_t frame_put_head(uint8_t out[FRAME_HEAD_SIZE_MAX], uint32_t channel, uint64
     return FRAME_PREFIX_SIZE + head;
 }
 
+size_t frame_put_head(uint8_t out[FRAME_HEAD_SIZE_MAX], uint32_t channel, uint64_t corr,
+                      uint32_t field, size_t body_size)
+{
+    return put_head(out, channel, corr, 0, field, body_size);
+}
+
+void frame_append_timed(struct buf *out, uint32_t channel, uint64_t corr, uint32_t timeout_ms,
+                        uint32_t field, struct span body)
+{
+    uint8_t *at = buf_reserve(out, FRAME_HEAD_SIZE_MAX + body.size);
+    buf_advance(out, put_head(at, channel, corr, timeout_ms, field, body.size));
+    buf_append(out, body);
+}
+
 void frame_append(struct buf *out, uint32_t channel, uint64_t corr, uint32_t field,
                   struct span body)
 {
-    uint8_t *at = buf_reserve(out, FRAME_HEAD_SIZE_MAX + body.size);
-    buf_advance(out, frame_put_head(at, channel, corr, field, body.size));
-    buf_append(out, body);
+    frame_append_timed(out, channel, corr, 0, field, body);
 }
 
 /* `number` is neither `channel` nor `corr`. */
@@ -72,19 +87,29 @@ static bool field_is_body(uint32_t number)
 
 int frame_parse(struct span frame, struct frame_view *ret_view)
 {
+    uint32_t timeout_ms = 0;
+    return frame_parse_timed(frame, ret_view, &timeout_ms);
+}
+
+int frame_parse_timed(struct span frame, struct frame_view *ret_view, uint32_t *ret_timeout_ms)
+{
     struct frame_view view = {0};
+    uint32_t timeout_ms = 0;
     struct pb_field field;
     int result = 0;
 
     while ((result = pb_next(&frame, &field)) == 1) {
-        if (field.number == FRAME__CHANNEL || field.number == FRAME__CORR) {
+        if (field.number == FRAME__CHANNEL || field.number == FRAME__CORR ||
+            field.number == FRAME__TIMEOUT_MS) {
             if (field.type != PB_VARINT) {
                 return ERR_PROTOCOL;
             }
             if (field.number == FRAME__CHANNEL) {
                 view.channel = (uint32_t) field.value;
-            } else {
+            } else if (field.number == FRAME__CORR) {
                 view.corr = field.value;
+            } else {
+                timeout_ms = (uint32_t) field.value;
             }
         } else if (field_is_body(field.number)) {
             if (field.type != PB_BYTES) {
@@ -96,6 +121,7 @@ int frame_parse(struct span frame, struct frame_view *ret_view)
     }
     if (result == 0) {
         *ret_view = view;
+        *ret_timeout_ms = timeout_ms;
     }
     return result;
 }

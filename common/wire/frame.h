@@ -12,7 +12,7 @@ enum {
     FRAME_SIZE_MAX_HARD = 64 << 20, /* the highest value that can be configured */
     FRAME_SIZE_MAX_DEFAULT = 8 << 20,
     FRAME_SIZE_MAX_PRE_AUTH = 4 << 10,
-    FRAME_HEAD_SIZE_MAX = 40, /* prefix, channel, corr, body tag and length */
+    FRAME_HEAD_SIZE_MAX = 40, /* prefix, channel, corr, timeout, body tag and length */
 };
 
 /* Find the first frame in received bytes. Returns 0: *ret_body is the Frame, *ret_total its size
@@ -31,6 +31,10 @@ size_t frame_put_head(uint8_t out[FRAME_HEAD_SIZE_MAX], uint32_t channel, uint64
 void frame_append(struct buf *out, uint32_t channel, uint64_t corr, uint32_t field,
                   struct span body);
 
+/* The same for a request whose client waits `timeout_ms` for the answer. 0: it does not say. */
+void frame_append_timed(struct buf *out, uint32_t channel, uint64_t corr, uint32_t timeout_ms,
+                        uint32_t field, struct span body);
+
 /* The outer fields of a frame. */
 struct frame_view {
     uint32_t channel;
@@ -43,5 +47,7 @@ struct frame_view {
 /* Returns 0 or ERR_PROTOCOL. Unknown fields are skipped. So `field` is 0 if the body is of a type
  * that only a newer protocol has. Of several bodies the last known one counts, as in protobuf. */
 int frame_parse(struct span frame, struct frame_view *ret_view);
+/* The same, with Frame.timeout_ms. It is 0 if the frame has none. */
+int frame_parse_timed(struct span frame, struct frame_view *ret_view, uint32_t *ret_timeout_ms);
 
 #endif

@@ -162,8 +162,8 @@ TEST(the_permissions_of_all_frames_are_tested)
 
 TEST(each_frame_has_a_row_unless_only_the_server_sends_it)
 {
-    static const char others[] =
-        " channel corr go_away error deliver es_deliver result group_event events peers ";
+    static const char others[] = " channel corr timeout_ms go_away error deliver es_deliver result "
+                                 "group_event events peers ";
     for (unsigned i = 0; i < railgun__frame__descriptor.n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &railgun__frame__descriptor.fields[i];
         LOCAL_BUF(word);
