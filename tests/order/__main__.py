@@ -1,4 +1,4 @@
-"""Runs the trials on several clusters side by side, each with a network of its own (`make order`)."""
+"""Runs the trials on several clusters at once, each with a network of its own (`make order`)."""
 
 import argparse
 import json
@@ -19,7 +19,7 @@ from typing import TypeVar
 from laws.__main__ import APART
 from laws.verdict import Broken
 
-from . import ROOT, operations
+from . import ROOT, coverage, operations
 from .cluster import Cluster, Layout, Machine
 from .explorer import Explorer
 from .judge import Finding
@@ -64,8 +64,12 @@ class Worker:
 
     def __init__(self, options: argparse.Namespace) -> None:
         self.options = options
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=0700", "none", options.inside], check=True)
-        self.machine = Machine(options.inside, options.programs.resolve(), options.library.resolve())
+        subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", "mode=0700", "none", options.inside], check=True
+        )
+        self.machine = Machine(
+            options.inside, options.programs.resolve(), options.library.resolve()
+        )
         self.explorer: Explorer | None = None
         self.tally = Counter[str]()
 
@@ -145,6 +149,9 @@ def explore_all(options: argparse.Namespace) -> bool:
         print("skipped order: this machine allows no namespaces")
         return True
     began, tally = time.monotonic(), Counter[str]()
+    for problem in coverage.problems():
+        print(f"FAILED coverage   # {problem}")
+        tally["failed"] += 1
     with tempfile.TemporaryDirectory(prefix="rg-") as shared:
         count = min(options.jobs, len(chosen_operations(options)))
         folders = [Path(tempfile.mkdtemp(dir=shared)) for _ in range(count)]
@@ -152,7 +159,9 @@ def explore_all(options: argparse.Namespace) -> bool:
         workers = [subprocess.Popen([*command, f"--inside={folder}"]) for folder in folders]
         for worker, folder in zip(workers, folders):
             is_done = worker.wait() == 0
-            tally.update(json.loads(folder.with_suffix(".tally").read_text()) if is_done else ["failed"])
+            tally.update(
+                json.loads(folder.with_suffix(".tally").read_text()) if is_done else ["failed"]
+            )
     if tally.total() >= MISSES_COUNT_FROM and (
         100 * tally["missed"] > MISSED_PERCENT_MAX * tally.total()
     ):

@@ -49,8 +49,8 @@ class Machine(nodes.Machine):
 class Node(nodes.Node):
     own_link: Link | None = None
 
-    def connect(self) -> Link:
-        return Link(self.dir / "run/clients-0.sock")
+    def connect(self, client: str = "order") -> Link:
+        return Link(self.dir / "run/clients-0.sock", client)
 
     def ask(self, frame: str, **fields: Any) -> Fields:
         """Send a request of Railgun's own protocol, on a connection that stays open."""
@@ -168,7 +168,7 @@ class Cluster:
             eventually(attempt)
 
     def delete_streams(self, word: str) -> None:
-        """Delete the streams whose names contain the word, so that later trials do not slow down."""
+        """Delete the streams whose names contain the word. They would slow later trials."""
         node = self.named["a"]
         for is_deleted in False, True:
             for item in node.ask("list", kind="STREAM", deleted=is_deleted)["items"]:

@@ -1,7 +1,7 @@
 """faults: what happens at the chosen message, and how the cluster gets back to normal.
 
-The injector cuts a session or crashes a daemon by itself. For the other faults it holds the message,
-and a thread here does the rest.
+The injector cuts a session or crashes a daemon by itself. For the other faults, the injector holds
+the message, and a thread here does the rest.
 """
 
 import threading

@@ -57,9 +57,9 @@ def check(error: Fields, request: str) -> None:
 
 
 class Link:
-    """A connection to the Unix socket of a frontd. `sent` has its requests, such as "dedup"."""
+    """A connection to the Unix socket of a frontd. `requests` has what was sent."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, client: str) -> None:
         self.numbers = itertools.count(1)
         self.requests: dict[int, str] = {}
         self.unread: list[Fields] = []
@@ -72,7 +72,8 @@ class Link:
         except OSError as error:
             self.close()
             raise NotYet(f"no connection: {error!r}") from None
-        self.ask("hello", version_min=1, version_max=1, reads_gateway_fields=True, drops_copies=True)
+        abilities: Fields = {"reads_gateway_fields": True, "drops_copies": True}
+        self.ask("hello", version_min=1, version_max=1, client=client, **abilities)
 
     def close(self) -> None:
         self.socket.close()
@@ -82,8 +83,7 @@ class Link:
         return self.socket.fileno() >= 0
 
     def give_up_after(self, seconds: float) -> None:
-        if "timeout_ms" in FIELDS["Frame"]:
-            self.timeout = {"timeout_ms": int(seconds * 1000)}
+        self.timeout = {"timeout_ms": int(seconds * 1000)}
         self.socket.settimeout(seconds + GRACE_S)
 
     def write(self, frame: Fields) -> None:
@@ -137,9 +137,11 @@ class Link:
         """Return the channel's next frame of this type, such as "deliver", unless it ends first."""
         ends = "cancel", "error"
         frame = self.take(
-            lambda each: each.get("channel") == channel
-            and not each.get("corr")
-            and any(name in each for name in (body, *ends))
+            lambda each: (
+                each.get("channel") == channel
+                and not each.get("corr")
+                and any(name in each for name in (body, *ends))
+            )
         )
         if body not in frame:
             check(frame.get("cancel", frame.get("error")), f"channel {channel} has ended")

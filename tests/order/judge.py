@@ -1,4 +1,4 @@
-"""judge: what a client may see of one fault, while its frontd lives and a majority is up: nothing."""
+"""judge: no client may notice a fault while its frontd lives and a majority is up."""
 
 from collections.abc import Callable
 from contextlib import suppress

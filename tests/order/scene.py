@@ -19,6 +19,7 @@ if the server says that nothing was done.
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, NamedTuple
 
 from laws.verdict import PATIENCE
@@ -54,7 +55,7 @@ class Scene:
         self.name, self.cleanup = name, cleanup
         self.nodes = list(cluster.named.values())
         self.here, self.there = self.nodes[0], self.nodes[-1]
-        self.streams_leader = cluster.named[layout.streams_at]
+        self.place_streams = partial(cluster.place_streams, layout)  # also follows the preparation
         self.replicas = layout.replicas
         self.patience = PATIENCE
         self.client = self.connect(self.here)
@@ -67,6 +68,7 @@ class Scene:
         name = self.name + suffix
         spec = {"replicas": self.replicas, **settings}
         self.there.ask("ensure", kind="STREAM", name=name, stream=spec)
+        self.place_streams()
         if records:
             self.there.ask("publish", stream=name, batch=batch(*range(1, records + 1)))
         return name
