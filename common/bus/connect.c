@@ -91,7 +91,8 @@ static void peer_greet(struct bus_peer *peer)
         (void) snprintf(hello.name, sizeof(hello.name), BUS_CARRIER_PREFIX "%.32s", self->name);
     }
     bus_hello_write(&hello, &meta);
-    struct bus_head head = {.kind = BUS_KIND_HELLO, .session = peer->session};
+    struct bus_head head = {
+        .kind = BUS_KIND_HELLO, .time = bus_clock_sample(), .session = peer->session};
     struct bus_path path = bus_peer_path(peer);
     if (bus_send(self, &path, &head, buf_span(&meta), NULL) < 0) {
         bus_peer_restart(peer, BUS_RETRY_MS_MIN);

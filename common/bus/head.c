@@ -18,7 +18,7 @@ void bus_head_write(const struct bus_head *head, uint8_t out[BUS_HEAD_SIZE])
     bytes_put_u16(out + 2, head->type);
     bytes_put_u32(out + 4, (uint32_t) head->status);
     bytes_put_u32(out + 8, head->meta_size);
-    bytes_put_u32(out + 12, 0);
+    bytes_put_u32(out + 12, head->time);
     bytes_put_u64(out + 16, head->session);
     bytes_put_u64(out + 24, head->correlation);
     bytes_put_u64(out + 32, head->subject);
@@ -45,6 +45,7 @@ int bus_head_read(struct span frame, struct bus_head *ret_head)
     head.type = bytes_get_u16(at + 2);
     head.status = (int32_t) bytes_get_u32(at + 4);
     head.meta_size = bytes_get_u32(at + 8);
+    head.time = bytes_get_u32(at + 12);
     head.session = bytes_get_u64(at + 16);
     head.correlation = bytes_get_u64(at + 24);
     head.subject = bytes_get_u64(at + 32);

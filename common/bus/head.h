@@ -1,6 +1,6 @@
 /* bus_head: the head of each message on the bus. Version 1, little-endian, BUS_HEAD_SIZE bytes:
  *
- *   0 version u8 · 1 kind u8 · 2 type u16 · 4 status i32 · 8 meta bytes u32 · 12 flags u32 (0) ·
+ *   0 version u8 · 1 kind u8 · 2 type u16 · 4 status i32 · 8 meta bytes u32 · 12 time u32 ·
  *   16 session u64 · 24 correlation u64 · 32 subject u64 · 40 credit bytes u64 ·
  *   48 credit messages u64 · 56 body bytes u64
  *
@@ -44,6 +44,9 @@ struct bus_head {
     uint16_t type;
     int32_t status;
     uint32_t meta_size;
+    /* A mark of peer_clock.h, or 0. In a request: its deadline, in the receiver's clock. In other
+     * messages: a sample of the sender's clock. Daemons of level 6 send 0, and do not read it. */
+    uint32_t time;
     uint64_t session; /* chosen by the connecting side for each HELLO */
     uint64_t correlation;
     uint64_t subject;

@@ -229,6 +229,16 @@ static void call_on_deadline(struct wheel_timer *timer, void *ud)
     call_finish(ud, BUS_UNKNOWN, NULL);
 }
 
+/* The mark of the moment at which a timer ends that starts in this turn. Timers count from the
+ * start of the turn, and the process may have stood still since then. */
+static uint32_t link_deadline(const struct bus_link *link, uint64_t timeout_ms)
+{
+    enum { TIMEOUT_MS_MAX = 1 << 30 }; /* marks wrap around */
+    uint64_t deadline_ms = bus_clock_ms() + min_u64(timeout_ms, TIMEOUT_MS_MAX);
+    uint64_t turn_ms = clock_now_us() / 1000 + 1 - loop_now_ms(link->bus->loop);
+    return peer_clock_deadline(&link->clock, deadline_ms - min_u64(turn_ms, deadline_ms));
+}
+
 int bus_request(struct bus_link *link, const struct bus_outgoing *out, uint64_t timeout_ms,
                 bus_done_fn *done, void *ud, uint64_t *ret_id)
 {
@@ -245,7 +255,9 @@ int bus_request(struct bus_link *link, const struct bus_outgoing *out, uint64_t 
     call->id = bus_slots_put(&bus->calls, call);
     wheel_timer_init(&call->timer, call_on_deadline, call);
     list_push_back(&link->calls, &call->node);
-    struct bus_head head = {.kind = BUS_KIND_REQUEST, .correlation = call->id};
+    struct bus_head head = {.kind = BUS_KIND_REQUEST,
+                            .time = out->expires ? link_deadline(link, timeout_ms) : 0,
+                            .correlation = call->id};
     rc = link_send_charged(link, &head, out);
     if (rc < 0) {
         call_free(call);
@@ -390,7 +402,14 @@ void bus_link_deliver(struct bus_link *link, const struct bus_head *head,
     list_push_back(&link->tickets, &ticket->node);
     message->ticket = ticket->id;
     message->is_request = ticket->answer_open;
-    link->handlers->on_message(link->handlers->ud, link, message);
+    ticket->expires = message->is_request && head->time != 0;
+    message->deadline_ms = ticket->expires ? peer_clock_time(head->time, bus_clock_ms()) : 0;
+    if (ticket->expires && bus_deadline_has_passed(message->deadline_ms)) {
+        bus->stats.expired++;
+        (void) bus_reply_error(bus, ticket->id, ERR_EXPIRED, NULL); /* or the session ends */
+    } else {
+        link->handlers->on_message(link->handlers->ud, link, message);
+    }
     ticket->message = NULL; /* the ticket still exists: its credit was not returned yet */
     ticket->credit_open = message->held;
     ticket_settle(ticket);
@@ -447,6 +466,7 @@ int bus_reply(struct bus *self, uint64_t id, const struct bus_outgoing *out)
     struct bus_head head = {.kind = BUS_KIND_REPLY,
                             .type = out->type,
                             .status = out->status,
+                            .time = ticket->expires ? bus_clock_sample() : 0,
                             .correlation = ticket->correlation,
                             .subject = out->subject};
     ticket->answer_open = false;

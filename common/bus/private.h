@@ -19,6 +19,7 @@
 #include "common/bus/mesh.h"
 #include "common/bus/monitor.h"
 #include "common/bus/nodes.h"
+#include "common/bus/peer_clock.h"
 #include "common/bus/resolve.h"
 #include "common/bus/slots.h"
 #include "common/mesh/relay.h"
@@ -166,6 +167,7 @@ struct bus_pulse {
     struct stall stall;
     uint64_t extra_rounds; /* that this process asks for */
     unsigned busy_rounds;  /* for how long it does */
+    uint64_t rounds;
 };
 
 struct bus_link {
@@ -189,6 +191,7 @@ struct bus_link {
     bool dying;
     bool reported; /* the callback on_up was called */
     struct bus_link_pulse pulse;
+    struct peer_clock clock;
     /* what this process may send to the peer: */
     uint64_t window_bytes;
     uint64_t window_messages;
@@ -230,6 +233,7 @@ struct bus_ticket {
     uint64_t bytes;
     bool answer_open;
     bool credit_open;
+    bool expires;
     struct bus_message *message; /* the message while its handler runs */
 };
 
@@ -289,6 +293,12 @@ struct bus {
     struct bus_pulse pulse;
     struct bus_stats stats;
 };
+
+/* For bus_head.time. */
+static inline uint32_t bus_clock_sample(void)
+{
+    return peer_clock_mark(bus_clock_ms());
+}
 
 /* --- bus.c --- */
 

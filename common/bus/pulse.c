@@ -21,12 +21,15 @@ enum {
      * a while it asks its peers for more rounds. */
     EXTRA_ROUNDS_MAX = 8,
     BUSY_ROUNDS = 30,
+    /* Relayed sessions get a probe so rarely, and only for its sample of the clock. */
+    RELAYED_ROUNDS = 128,
 };
 
 /* It returns no new credit, and is in no statistics. */
 static void link_probe(struct bus_link *link)
 {
     const struct bus_head head = {.kind = BUS_KIND_PROBE,
+                                  .time = bus_clock_sample(),
                                   .session = link->session,
                                   .subject = link->bus->pulse.extra_rounds,
                                   .credit_bytes = link->told.bytes,
@@ -75,7 +78,13 @@ void bus_pulse_round(struct bus *self, uint64_t gap_ms)
     } else if (pulse->busy_rounds != 0 && --pulse->busy_rounds == 0) {
         pulse->extra_rounds = 0;
     }
+    pulse->rounds++;
     HASH64_EACH (struct bus_link, link, self->links) {
+        if (!link->dying && link->path.is_relayed &&
+            (pulse->rounds + link->id) % RELAYED_ROUNDS == 0) {
+            struct bus_head head = {.kind = BUS_KIND_PROBE, .time = bus_clock_sample()};
+            (void) bus_link_send(link, &head, (struct span){0}, NULL); /* or the session ends */
+        }
         if (link->dying || link->path.is_relayed) {
             continue;
         }

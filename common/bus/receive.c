@@ -205,6 +205,7 @@ static void socket_widen(int fd)
 
 static void link_begin(struct bus_link *link, const struct bus_incoming *in)
 {
+    peer_clock_note(&link->clock, in->head.time, bus_clock_ms());
     if (!in->path.is_relayed) {
         int fd = zmq_msg_get(&in->first, ZMQ_SRCFD);
         if (link->bus->expects_records) {
@@ -270,7 +271,7 @@ static void receive_hello(struct bus *self, struct bus_incoming *in)
     struct bus_hello ours;
     bus_hello_fill(self, &ours);
     bus_hello_write(&ours, &meta);
-    struct bus_head head = {.kind = BUS_KIND_HELLO_OK};
+    struct bus_head head = {.kind = BUS_KIND_HELLO_OK, .time = bus_clock_sample()};
     rc = bus_link_send(link, &head, buf_span(&meta), NULL); /* if this fails, the session ends */
     if (rc == 0) {
         link_begin(link, in);
@@ -353,6 +354,9 @@ static void receive_in_session(struct bus *self, struct bus_incoming *in)
         self->stats.malformed++;
         bus_link_close(link);
         return;
+    }
+    if (in->head.time != 0 && in->head.kind != BUS_KIND_REQUEST) {
+        peer_clock_note(&link->clock, in->head.time, bus_clock_ms());
     }
     switch (in->head.kind) {
     case BUS_KIND_REQUEST:

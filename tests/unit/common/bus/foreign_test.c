@@ -376,6 +376,7 @@ TEST(a_head_is_read_as_it_was_written)
                             .type = 0xfffe,
                             .status = -412,
                             .meta_size = 0xfffffffd,
+                            .time = 0xfffffffc,
                             .session = 1,
                             .correlation = UINT64_MAX,
                             .subject = UINT64_MAX - 1,
@@ -390,6 +391,7 @@ TEST(a_head_is_read_as_it_was_written)
     ck_assert_uint_eq(read.type, head.type);
     ck_assert_int_eq(read.status, head.status);
     ck_assert_uint_eq(read.meta_size, head.meta_size);
+    ck_assert_uint_eq(read.time, head.time);
     ck_assert_uint_eq(read.session, head.session);
     ck_assert_uint_eq(read.correlation, head.correlation);
     ck_assert_uint_eq(read.subject, head.subject);
