@@ -1,8 +1,8 @@
 """amqp_wire: an AMQP client that sends exactly the frames that a test asks for."""
-# mypy: allow-untyped-defs, no-check-untyped-defs
 
 import socket
 import struct
+from collections.abc import Iterable
 from typing import Any
 
 from gateway_node import PATIENCE, Node
@@ -17,7 +17,7 @@ def raw(kind: int, payload: bytes, channel: int = 1) -> bytes:
     return struct.pack(">BHI", kind, channel, len(payload)) + payload + b"\xce"
 
 
-def message(key, body, exchange="", channel=1, **properties):
+def message(key: str, body: Any, exchange: str = "", channel: int = 1, **properties: Any) -> Any:
     body = body if isinstance(body, bytes) else str(body).encode()
     start = method(spec.Basic.Publish(exchange=exchange, routing_key=key), channel)
     header = frame.Header(channel, len(body), spec.BasicProperties(**properties)).marshal()
@@ -44,10 +44,10 @@ class Wire:
         self.call(spec.Connection.Open(), 0)
         self.call(spec.Channel.Open())
 
-    def __enter__(self):
+    def __enter__(self) -> "Wire":
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         """Reset the connection, as a program does that ends with unread input."""
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         self.file.close()
@@ -79,25 +79,25 @@ class Wire:
         assert not hasattr(answer, "reply_code"), answer
         return answer
 
-    def declare(self, queue, bodies=(), **arguments):
+    def declare(self, queue: str, bodies: Iterable[object] = (), **arguments: Any) -> None:
         """Fill a queue, which is also bound to amq.direct by its name."""
         self.call(spec.Queue.Declare(queue=queue, durable=True, arguments=arguments))
         self.send(*(message(queue, body) for body in bodies))
         self.call(spec.Queue.Bind(queue=queue, exchange="amq.direct", routing_key=queue))
 
-    def ready(self, queue):
+    def ready(self, queue: str) -> Any:
         return self.call(spec.Queue.Declare(queue=queue, passive=True)).message_count
 
-    def consume(self, queue, **options):
+    def consume(self, queue: str, **options: Any) -> None:
         self.send(spec.Basic.Consume(queue=queue, consumer_tag=queue, nowait=True, **options))
 
-    def numbers(self, count):
+    def numbers(self, count: int) -> list[int]:
         """Return the bodies of the next deliveries."""
         return [int(self.read(spec.Basic.Deliver).body) for _ in range(count)]
 
-    def confirms(self, count):
+    def confirms(self, count: int) -> list[bool]:
         """Return whether each of the first publishes was stored. Each must get one answer."""
-        waiting, stored = set(range(1, count + 1)), {}
+        waiting, stored = set(range(1, count + 1)), dict[int, bool]()
         while waiting:
             got = self.read()
             if isinstance(got, (spec.Connection.Blocked, spec.Connection.Unblocked)):
