@@ -536,6 +536,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Sessions opened with other daemons. One more each time a daemon restarts.");
     metrics_put(out, "railgun_bus_silent_total", bus.silent,
                 "Sessions that were ended, because the other daemon did not answer.");
+    metrics_put(out, "railgun_bus_expired_total", bus.expired,
+                "Changes that were refused, because they arrived after their deadline.");
     metrics_put(out, "railgun_bus_malformed_total", bus.malformed,
                 "Messages from other daemons that were dropped, because they were not valid.");
     metrics_put(out, "railgun_bus_stale_total", bus.stale,

@@ -82,6 +82,7 @@ struct conn *conn_new(struct conn_set *set, int fd, const struct conn_events *ev
     self->opened_ms = conn_now_ms(self);
     self->received_ms = self->opened_ms;
     self->sent_ms = self->opened_ms;
+    conn_count_first_backlog(self);
     self->heartbeat_ms = set->options.heartbeat_ms;
     wheel_timer_init(&self->timer, conn_timer_fire, self);
     loop_timer_start(set->loop, &self->timer, set->options.hello_timeout_ms);
@@ -188,6 +189,9 @@ void conn_update_watch(struct conn *self, bool is_full)
     if (self->pending[0].owner == NULL && !self->is_ended &&
         !list_is_linked(&self->of_handshakes)) {
         interest |= LOOP_READ;
+    }
+    if ((interest & ~self->interest & LOOP_READ) != 0) {
+        conn_count_backlog(self, self->read_ms);
     }
     conn_watch(self, interest);
 }

@@ -183,6 +183,11 @@ bool conn_keep_input(struct conn *self, uint64_t bytes);
 uint64_t conn_sent_ms(const struct conn *self);
 /* When the last input came. While nothing is read, it is the current time. */
 uint64_t conn_heard_ms(const struct conn *self);
+/* The earliest time at which the input that was read last can have arrived. The input may have
+ * waited in the socket, while the loop stood still or the connection was blocked. */
+uint64_t conn_input_since_ms(const struct conn *self);
+/* Has the peer closed its side? This asks the socket, because the end may still be unread. */
+bool conn_peer_has_closed(const struct conn *self);
 /* Send something that the client answers. Returns false if that is not possible. */
 bool conn_ping(struct conn *self);
 

@@ -157,8 +157,7 @@ void conn_read_encrypted(struct conn *self)
         conn_input_ended(self, result);
         return;
     }
-    set->counts.bytes_in += got;
-    self->received_ms = conn_now_ms(self);
+    conn_note_input(self, got);
     conn_take(self, chunk, span_make(at, got));
     conn_account(self);
     chunks_done(set->chunks, got);

@@ -1,5 +1,5 @@
 /* private: the inside of a connection, shared by conn.c (life cycle, output, deadlines), set.c
- * (all connections), read.c (input) and encrypted.c (TLS). */
+ * (all connections), read.c (input), arrival.c (its age) and encrypted.c (TLS). */
 #ifndef FRONTD_CONN_PRIVATE_H
 #define FRONTD_CONN_PRIVATE_H
 
@@ -39,6 +39,13 @@ struct conn_set {
     void *http_ud;
     conn_gate_fn *gate; /* NULL: it is always open */
     void *gate_ud;
+};
+
+/* Input that has waited in the socket, and is still there. */
+struct conn_backlog {
+    uint64_t bytes;
+    uint64_t since_ms;   /* the earliest time at which they can have arrived */
+    uint64_t counted_ms; /* all further input has arrived later */
 };
 
 struct conn {
@@ -83,6 +90,9 @@ struct conn {
 
     uint64_t opened_ms;
     uint64_t received_ms; /* time of the last input */
+    uint64_t input_since_ms; /* see conn_input_since_ms */
+    uint64_t read_ms; /* of the last read; unlike received_ms, nothing else renews it */
+    struct conn_backlog backlog;
     uint64_t sent_ms;     /* time of the last output */
     uint64_t broken_ms;   /* with `is_broken`: since when */
     uint64_t heartbeat_ms;
@@ -143,6 +153,15 @@ void conn_show_pending(struct conn *self);
 void conn_take(struct conn *self, struct payload *chunk, struct span run);
 /* Nothing more can be read: the peer has ended its side (is_ended), or `result` is an error. */
 void conn_input_ended(struct conn *self, int result);
+
+/* --- arrival.c --- */
+
+/* The socket was not read since this time: note how much input has waited in it. */
+void conn_count_backlog(struct conn *self, uint64_t since_ms);
+/* The same for a new connection, which may have waited to be accepted. */
+void conn_count_first_backlog(struct conn *self);
+/* This many bytes were just read: note when they can have arrived. */
+void conn_note_input(struct conn *self, size_t size);
 
 /* --- encrypted.c --- */
 

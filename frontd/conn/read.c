@@ -338,8 +338,7 @@ static int conn_read(struct conn *self, struct iovec *iov, int count, size_t *re
         return ERR_CLOSED;
     }
     *ret_size = (size_t) got;
-    self->set->counts.bytes_in += (uint64_t) got;
-    self->received_ms = conn_now_ms(self);
+    conn_note_input(self, (size_t) got);
     return 0;
 }
 

@@ -605,3 +605,74 @@ TEST(small_output_for_many_connections_takes_turns_and_holds_up_no_other)
         (void) close(fds[i][1]);
     }
 }
+
+/* --- the age of input --- */
+
+enum { STALL_MS = 600 * 1000 };
+
+static const struct conn_options *options_without_deadlines(void)
+{
+    static struct conn_options options;
+    options = options_default;
+    options.hello_timeout_ms = options.heartbeat_ms = options.frame_grace_ms = 10 * STALL_MS;
+    return &options;
+}
+
+/* Wait until the session has taken this many frames. Returns whether the last frame may have
+ * arrived before `time_ms`. */
+static bool may_be_from_before(struct fixture *f, unsigned count, uint64_t time_ms)
+{
+    TURN_UNTIL(f, f->frame_count == count);
+    return conn_input_since_ms(f->conn) < time_ms;
+}
+
+TEST(input_that_has_waited_for_a_stalled_loop_counts_from_the_start_of_the_stall)
+{
+    struct fixture f;
+    LOCAL_BUF(expected);
+    fixture_open(&f, options_without_deadlines());
+    fixture_turn(&f);
+    uint64_t middle_ms = loop_now_ms(f.loop) + STALL_MS / 2;
+    send_frame(&f, 100, 1, &expected);
+    clock_skip()->monotonic_us += STALL_MS * UINT64_C(1000);
+    ck_assert(may_be_from_before(&f, 1, middle_ms));
+    send_frame(&f, 100, 2, &expected);
+    ck_assert(!may_be_from_before(&f, 2, middle_ms));
+    fixture_close(&f);
+}
+
+TEST(input_behind_a_frame_that_waits_counts_from_when_the_reading_stopped)
+{
+    for (unsigned behind = 0; behind <= 1; behind++) {
+        struct fixture f;
+        LOCAL_BUF(expected);
+        fixture_open(&f, options_without_deadlines());
+        f.answer = ERR_AGAIN;
+        send_frame(&f, 100, 1, &expected);
+        TURN_UNTIL(&f, f.shown == 1);
+        uint64_t middle_ms = loop_now_ms(f.loop) + STALL_MS / 2;
+        if (behind != 0) {
+            send_frame(&f, 100, 2, &expected);
+        }
+        clock_skip()->monotonic_us += STALL_MS * UINT64_C(1000);
+        fixture_turn(&f);
+        fixture_turn(&f); /* the loop has forgotten its stall */
+        f.answer = 0;
+        conn_retry(f.conn);
+        ck_assert(may_be_from_before(&f, 1 + behind, middle_ms));
+        send_frame(&f, 100, 3, &expected);
+        ck_assert(!may_be_from_before(&f, 2 + behind, middle_ms));
+        fixture_close(&f);
+    }
+}
+
+TEST(the_end_of_a_connection_is_known_before_it_is_read)
+{
+    struct fixture f;
+    fixture_open(&f, NULL);
+    ck_assert_int_eq(send(f.peer, "x", 1, 0), 1);
+    ck_assert(!conn_peer_has_closed(f.conn));
+    ck_assert_int_eq(shutdown(f.peer, SHUT_WR), 0);
+    ck_assert(conn_peer_has_closed(f.conn));
+    fixture_close(&f);
+}
