@@ -45,6 +45,7 @@ struct frontd {
     struct request_pool *requests;
     struct catalog *catalog;
     struct freshness *freshness; /* is the catalogue outdated? */
+    struct barrier *barrier;
     struct catch_up *catch_up;
     struct channels *channels;
     struct crowd *crowd;

@@ -49,6 +49,7 @@ struct request {
     void (*resume)(struct request *self);
     bool is_held;
     bool is_session_bound; /* to be sent only in the current session with the daemon */
+    bool may_miss_group;   /* it names a group that an unconfirmed catalogue lacks: see session.h */
 
     /* set while the request waits to be sent or for its reply: */
     uint64_t bus_id;

@@ -221,7 +221,7 @@ int handle_settle(struct session *self, const struct frame_view *view, struct pa
         return result;
     }
     result =
-        session_find_stream_of(self, view, settle.stream, (struct span){0}, settle.group, &stream);
+        session_find_stream(self, view, settle.stream, (struct span){0}, ERR_NOT_FOUND, &stream);
     if (result == 0) {
         result = session_find_group(self, view, stream, settle.group, &group);
     }

@@ -40,12 +40,8 @@ int pass_to_logd(struct session *self, const struct frame_view *view, const stru
     const ProtobufCFieldDescriptor *pin =
         protobuf_c_message_descriptor_get_field_by_name(message->descriptor, "stream_id");
     const struct catalog_stream *stream = NULL;
-    const ProtobufCFieldDescriptor *group = /* a gateway's groups may be in memory */
-        self->frontd->ports == NULL
-            ? protobuf_c_message_descriptor_get_field_by_name(message->descriptor, "group")
-            : NULL;
-    int result = session_find_stream_of(self, view, value_of(message, name), value_of(message, pin),
-                                        value_of(message, group), &stream);
+    int result = session_find_stream(self, view, value_of(message, name), value_of(message, pin),
+                                     ERR_NOT_FOUND, &stream);
     if (result != 0) {
         return result;
     }

@@ -14,6 +14,7 @@ struct waiting {
     struct frame_view view;
     struct payload *owner;
     deferred_fn *handle;
+    struct barrier_wait wait;
 };
 
 static void waiting_free(struct session *session, struct waiting *frame)
@@ -34,7 +35,9 @@ static bool handle_first(struct channel *channel)
     uint64_t consumer = channel->consumer;
     struct waiting *frame = LIST_ENTRY(list_pop_front(&self->frames), struct waiting, node);
     self->is_handling = true;
+    session_swap_wait(session, &frame->wait);
     int result = frame->handle(session, &frame->view, frame->owner);
+    session_swap_wait(session, &frame->wait);
     bool is_there = channels_find(session->frontd->channels, consumer) != NULL;
     if (is_there) {
         self->is_handling = false;
