@@ -45,6 +45,19 @@ static void note_unconfirmed(const ProtobufCMessage *answer)
     }
 }
 
+/* If this is a list that the catalogue's leader has not confirmed, say so, once for all pages. */
+static void note_old_list(const ProtobufCMessage *answer)
+{
+    static atomic_bool has_noted;
+    const ProtobufCFieldDescriptor *flag =
+        protobuf_c_message_descriptor_get_field_by_name(answer->descriptor, "may_be_old");
+    if (flag != NULL && MEMBER_AT(protobuf_c_boolean, answer, flag->offset) &&
+        !atomic_exchange(&has_noted, true)) {
+        ctl_note("this node's lists may be old, because the catalogue's leader does not answer. "
+                 "See `adminctl cluster status`");
+    }
+}
+
 int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessage **ret_answer,
                 Railgun__Error **ret_refusal)
 {
@@ -79,6 +92,7 @@ int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessa
     }
     if (error == 0) {
         note_unconfirmed(*ret_answer);
+        note_old_list(*ret_answer);
     }
     rg_free(body);
     return error;

@@ -1,6 +1,6 @@
 /* catch_up: a change of the catalogue is answered without a frontd that stands still or does not
  * run (frontd/rgp/effect.h). So after a stall, and after its start in a cluster, a frontd takes no
- * input of clients until it has the revision of the catalogue's leader.
+ * input of clients until it has passed the read barrier (barrier.h).
  *
  * Streams have to work without that leader. So the wait is short, and after one in vain there is no
  * other until the leader has answered. A frontd whose turns are all slow stops waiting, too.
@@ -15,7 +15,6 @@
 
 struct catch_up;
 struct frontd;
-struct upstream;
 
 /* Has the node caught up since its start? */
 enum catch_up_start {
@@ -24,10 +23,8 @@ enum catch_up_start {
     CATCH_UP_UNCONFIRMED, /* not yet, and that wait was in vain */
 };
 
-/* `*raftd` is always the raftd in use. `on_change` is called when CATCH_UP_UNCONFIRMED begins or
- * ends. */
-struct catch_up *catch_up_new(struct frontd *frontd, struct upstream *const *raftd,
-                              void (*on_change)(struct frontd *frontd));
+/* `on_change` is called when CATCH_UP_UNCONFIRMED begins or ends. */
+struct catch_up *catch_up_new(struct frontd *frontd, void (*on_change)(struct frontd *frontd));
 enum catch_up_start catch_up_start(const struct catch_up *self);
 /* raftd has answered a watch, and has said whether it has caught up since its own start. */
 void catch_up_watched(struct catch_up *self, bool has_caught_up);

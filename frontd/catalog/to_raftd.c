@@ -14,6 +14,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/catalog/barrier.h"
 #include "frontd/catalog/catalog.h"
 #include "frontd/catalog/catch_up.h"
 #include "frontd/catalog/certificates.h"
@@ -35,22 +36,14 @@ struct to_raftd {
     struct standby *standby;   /* NULL: this frontd serves neither Kafka nor AMQP */
     bool has_switched; /* changes belong to an earlier watch until the new one is answered */
     struct wheel_timer watch_timer;
-    bool is_watch_open; /* the watch was sent, but not answered yet */
-    uint64_t nodes_ms;  /* when the list of nodes last arrived */
-    bool has_others;    /* other nodes may change the catalogue */
-    /* Requests for the leader's latest revision are numbered. `refresh_asked` is the last one that
-     * was sent, `refresh_wanted` the last one that somebody waits for. `refresh_done` is the last
-     * one whose revision the catalogue here has reached. */
-    uint64_t refresh_asked;
-    uint64_t refresh_wanted;
-    uint64_t refresh_done;
+    bool is_watch_open;  /* the watch was sent, but not answered yet */
+    uint64_t nodes_ms;   /* when the list of nodes last arrived */
     struct list waiting; /* held requests, linked by of_queue */
     struct wheel_timer waiting_timer;
 };
 
 static void to_raftd_watch(struct to_raftd *self);
 static void waiting_fire(struct wheel_timer *timer, void *ud);
-static void refresh_ask(struct to_raftd *self);
 
 static void watch_fire(struct wheel_timer *timer, void *ud)
 {
@@ -63,6 +56,7 @@ static void begin_session(struct to_raftd *self)
     freshness_set_raftd(self->frontd->freshness, upstream_link(self->upstream));
     upstream_ready(self->upstream);
     to_raftd_watch(self);
+    barrier_raftd_changed(self->frontd->barrier);
 }
 
 static void use_raftd(void *ud, struct upstream *raftd)
@@ -83,9 +77,6 @@ static void use_raftd(void *ud, struct upstream *raftd)
     self->is_watch_open = false;
     catalog_unwatched(self->frontd->catalog);
     begin_session(self);
-    if (self->refresh_done < self->refresh_asked) {
-        refresh_ask(self);
-    }
     frontd_retry(self->frontd);
 }
 
@@ -108,7 +99,8 @@ struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events even
         .ud = frontd,
     };
     self->upstream = self->own = upstream_new(&options);
-    frontd->catch_up = catch_up_new(frontd, &self->upstream, events.on_change);
+    frontd->barrier = barrier_new(frontd, &self->upstream);
+    frontd->catch_up = catch_up_new(frontd, events.on_change);
     if (frontd->settings->kafka.is_enabled || frontd->settings->amqp.is_enabled) {
         self->standby = standby_new(frontd, self->own, &options, use_raftd, self);
     }
@@ -192,71 +184,6 @@ void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revi
     list_push_back(&self->waiting, &request->of_queue);
     bool is_reached = revision <= catalog_revision(self->frontd->catalog);
     loop_timer_start(self->frontd->loop, &self->waiting_timer, is_reached ? 0 : WHEN_MS_MAX / 10);
-}
-
-/* --- is the catalogue here as new as the leader's? --- */
-
-static void refresh_end(struct request *request)
-{
-    struct to_raftd *self = request->frontd->raftd;
-    if (self == NULL || request->ud != self->upstream) {
-        return; /* shutting down, or another raftd was asked since */
-    }
-    self->refresh_done = self->refresh_asked;
-    if (self->refresh_wanted > self->refresh_asked) {
-        refresh_ask(self);
-    }
-    frontd_retry(request->frontd);
-}
-
-/* If the leader does not answer, use the catalogue as it is here. */
-static void refresh_answered(struct request *request, enum bus_outcome outcome,
-                             const struct bus_message *reply)
-{
-    if (outcome != BUS_OK || reply->status != 0 || request->frontd->raftd == NULL) {
-        refresh_end(request);
-        return;
-    }
-    request->resume = refresh_end;
-    to_raftd_when(request->frontd->raftd, request, catalog_watch_ok_view(reply->meta).revision);
-}
-
-static void refresh_ask(struct to_raftd *self)
-{
-    struct request *request = frontd_request_new(self->frontd, refresh_answered);
-    self->refresh_asked++;
-    request->ud = self->upstream;
-    request->is_session_bound = true;
-    to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, (struct span){0});
-}
-
-bool to_raftd_has_caught_up(struct to_raftd *self, uint64_t *mark)
-{
-    bool is_away =
-        upstream_link(self->upstream) == NULL || freshness_is_stuck(self->frontd->freshness);
-    if (is_away && !(self->has_others && standby_is_expected(self->standby))) {
-        *mark = 0;
-        return true;
-    }
-    if (*mark == 0) {
-        /* a request that is already on its way may miss the latest change */
-        *mark = self->refresh_asked + 1;
-        self->refresh_wanted = *mark;
-        if (self->refresh_done == self->refresh_asked) {
-            refresh_ask(self);
-        }
-        return false;
-    }
-    if (self->refresh_done < *mark) {
-        return false;
-    }
-    *mark = 0;
-    return true;
-}
-
-bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark)
-{
-    return !self->has_others || to_raftd_has_caught_up(self, mark);
 }
 
 /* --- the watch --- */
@@ -392,11 +319,11 @@ void to_raftd_on_changes(struct to_raftd *self, struct span changes)
     }
     nodes_learn(self->frontd->bus, changes);
     struct catalog_changes_view view = catalog_changes_view(changes);
-    self->has_others |= view_last_bytes(view.cluster).size != 0;
     self->events.on_nodes(self->frontd, changes);
     nodes_keep(self->frontd, &view);
     catch_up_look(self->frontd->catch_up);
     self->events.on_change(self->frontd);
     freshness_apply(self->frontd->freshness, changes);
+    barrier_catalog_changed(self->frontd->barrier);
     waiting_resume(self, false);
 }

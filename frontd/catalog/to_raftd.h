@@ -36,14 +36,6 @@ void to_raftd_ask(struct to_raftd *self, struct request *request, uint16_t type,
  * that takes too long, but never during this call. */
 void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revision);
 
-/* Call this before refusing a name as unknown: in a cluster, the object may just have been created
- * through another node. Set `*mark` to 0 before the first call. Returns true when the catalogue
- * here has everything that existed at the first call, or if raftd is away or stuck. While it
- * returns false, let the frame wait: its handler is called again when the catalogue is fresh. */
-bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark);
-/* The same, but it also asks on a node that is alone, whose other frontds create groups. */
-bool to_raftd_has_caught_up(struct to_raftd *self, uint64_t *mark);
-
 /* Handle bus events. They return false if the link does not lead to a raftd. */
 bool to_raftd_on_up(struct to_raftd *self, const struct bus_link *link);
 bool to_raftd_on_down(struct to_raftd *self, const struct bus_link *link);

@@ -178,9 +178,13 @@ int gateway_pass(struct gateway_client *self)
     struct gateway_frame *frame = LIST_ENTRY(self->queue.next, struct gateway_frame, of_queue);
     uint64_t asked = frame->call != NULL ? frame->corr : 0; /* an answer at once frees the frame */
     struct payload *bytes = payload_ref(frame->bytes);
+    struct barrier_wait wait = frame->wait;
+    session_swap_wait(self->session, &wait);
     int result = session_frame(self->session, payload_span(bytes), bytes);
+    session_swap_wait(self->session, &wait);
     payload_unref(&bytes);
     if (result == ERR_AGAIN) {
+        frame->wait = wait;
         conn_block(self->conn);
     } else if (asked == 0) {
         frame_free(self, frame);

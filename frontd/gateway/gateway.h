@@ -88,6 +88,7 @@ struct gateway_frame {
     uint64_t corr;
     uint32_t type;
     struct payload *bytes; /* NULL once the session has them */
+    struct barrier_wait wait;
 };
 
 /* Queue a copy of a message. With corr 0 it gets no answer. If memory is short, the connection

@@ -155,6 +155,10 @@ static int list(struct session *self, const struct frame_view *view, const Railg
     LOCAL_BUF(body);
     size_t count = 0;
     size_t done = 0;
+    int result = frame_await_leader_briefly(self);
+    if (result != 0) {
+        return result;
+    }
     if (is_users && request->user != NULL && users_find(users, span_of(request->user)) == NULL) {
         return frame_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
@@ -180,7 +184,7 @@ static int list(struct session *self, const struct frame_view *view, const Railg
         return frame_refuse(self, view, ERR_TOO_LARGE,
                             "the list does not fit into limits.frame: ask for pages with `after`");
     }
-    VIEW_WRITE(&body, access_ok, .more = done < count);
+    VIEW_WRITE(&body, access_ok, .more = done < count, .may_be_old = self->wait.has_failed);
     return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
 }
 

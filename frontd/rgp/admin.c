@@ -7,11 +7,13 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/daemon/freshness.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/catalog/topic.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/rgp/kinds.h"
@@ -462,7 +464,8 @@ static int begin(struct session *session, const struct frame_view *view,
     struct listed_topic topic = topic_of(session, stream);
     bool is_whole = head->scope != 0 && topic.count > 1 && topic.partition == 0;
     if (head->pin.size != 0 && !span_equal(head->pin, uuid_span(&stream->id))) {
-        return frame_refuse(session, view, ERR_STREAM_CHANGED, NULL);
+        int result = frame_await_leader(session, view); /* the client may know a newer stream */
+        return result != 0 ? result : frame_refuse(session, view, ERR_STREAM_CHANGED, NULL);
     }
     if (is_whole && check_scope(session, view, head, topic.count) != 0) {
         return FRAME_ANSWERED;
@@ -523,6 +526,23 @@ static bool needs_errand(const struct session *session, uint32_t type, const str
            admin_kafka_problem(session, type, head->op, stream, head->group) != NULL;
 }
 
+int admin_await_catalog(struct session *session, const struct frame_view *view)
+{
+    const struct frontd *frontd = session->frontd;
+    /* On a lone node, a command ends only when each frontd has its change, or knows of its lack. */
+    bool is_current = frontd->peers->node_count > 1 ? barrier_has_lease(frontd->barrier)
+                                                    : !freshness_is_stuck(frontd->freshness);
+    if (is_current || view->field == BODY(DESCRIBE) ||
+        (view->field == BODY(GROUP_CONTROL) &&
+         group_control_view(view->body).op == OP(SET_FLOOR))) {
+        return 0;
+    }
+    bool needs_only_logd = view->field == BODY(PURGE) || view->field == BODY(GROUP_CONTROL) ||
+                           view->field == BODY(PREVIEW);
+    return needs_only_logd ? frame_await_leader_briefly(session)
+                           : frame_await_leader(session, view);
+}
+
 int admin_take(struct session *session, const struct frame_view *view)
 {
     const struct frontd *frontd = session->frontd;
@@ -530,6 +550,10 @@ int admin_take(struct session *session, const struct frame_view *view)
     if (session->is_on_errand || session->has_marked_corrs || session->mirror != NULL ||
         is_pushd(session)) {
         return 0;
+    }
+    int result = admin_await_catalog(session, view);
+    if (result != 0) {
+        return result;
     }
     struct head head = head_of(view->field, view->body);
     bool is_known = catalog_is_known(frontd->catalog);
@@ -552,7 +576,7 @@ int admin_take(struct session *session, const struct frame_view *view)
         return 0;
     }
     head.destroys |= view->field == BODY(ENSURE) && ensure_destroys(&head, view->body);
-    int result = begin(session, view, view, &head, stream);
+    result = begin(session, view, view, &head, stream);
     return result != 0 ? result : FRAME_ANSWERED; /* the errand answers */
 }
 
@@ -587,8 +611,15 @@ int handle_preview(struct session *self, const struct frame_view *view, const Ra
     request.body = buf_span(&named);
     head.destroys |= all.has_ensure && ensure_destroys(&head, request.body);
     int result = frame_admit(self, &request, frame_kind_of(&request));
-    result = result == 0
-                 ? session_find_stream_of(self, view, head.name, head.pin, head.group, &stream)
-                 : result;
+    if (result == 0) {
+        result = admin_await_catalog(self, view);
+    }
+    if (result == 0) {
+        result = session_find_stream(self, view, head.name, head.pin, ERR_NOT_FOUND, &stream);
+    }
+    const struct catalog_group *group = NULL;
+    if (result == 0) {
+        result = session_find_any_group(self, stream, head.group, &group);
+    }
     return result == 0 ? begin(self, view, &request, &head, stream) : result;
 }

@@ -16,6 +16,9 @@
  * result: 0 if the frame's usual handler will do. */
 MUST_USE int admin_take(struct session *session, const struct frame_view *view);
 request_handler_fn handle_preview;
+/* Wait until the catalogue here is current enough to plan a change from it: which partitions the
+ * change covers, what it would lose, and which rights it needs. Returns a frame result. */
+MUST_USE int admin_await_catalog(struct session *session, const struct frame_view *view);
 
 /* --- only for the files admin*.c --- */
 

@@ -33,7 +33,11 @@ int wrap_group_control(struct session *self, const struct frame_view *view,
     if (control->op == RAILGUN__GROUP_CONTROL__OP__REPORT && !self->is_owner) {
         return frame_refuse(self, view, ERR_DENIED, "only pushd reports on a push");
     }
-    const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
+    const struct catalog_group *group = NULL;
+    int result = session_find_any_group(self, stream, name, &group);
+    if (result != 0) {
+        return result;
+    }
     Railgun__LogGroupControl message = {MESSAGE(log_group_control), .has_group_id = group != NULL,
                                         .group_id = group != NULL ? group->group_id : 0,
                                         .control = control};
@@ -51,8 +55,9 @@ int wrap_dead_letters(struct session *self, const struct frame_view *view,
 {
     Railgun__DeadLetters *ask = frame->dead_letters;
     const struct catalog_group *group = NULL;
-    if (session_find_group(self, view, stream, span_of_field(ask->group), &group) != 0) {
-        return FRAME_ANSWERED;
+    int result = session_find_group(self, view, stream, span_of_field(ask->group), &group);
+    if (result != 0) {
+        return result;
     }
     if (ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY && pushes_posts_batches(group)) {
         return frame_refuse(self, view, ERR_BAD_REQUEST,

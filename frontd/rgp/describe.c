@@ -7,7 +7,6 @@
 
 #include "common/base/err.h"
 #include "common/base/name.h"
-#include "common/daemon/freshness.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
@@ -202,26 +201,23 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
     return count;
 }
 
-/* Append a LogGroupRef. `group` is NULL for a group that may be in memory only. Returns 0 or
- * FRAME_ANSWERED. */
+/* Find the group, and append its LogGroupRef. *ret_group is NULL for a group that may be in memory
+ * only. Returns a frame result. */
 static int group_ref(struct session *self, const struct frame_view *view,
-                     const struct catalog_stream *stream, const struct catalog_group *group,
-                     struct span name, struct buf *out)
+                     const struct catalog_stream *stream, struct span name, struct buf *out,
+                     const struct catalog_group **ret_group)
 {
-    const struct freshness *freshness = self->frontd->freshness;
-    if (group != NULL) {
-        pb_append_varint(out, LOG_GROUP_REF__GROUP_ID, group->group_id);
-        return 0;
-    }
-    if (freshness_is_stuck(freshness) && freshness_lacks_stream(freshness, stream->log_group)) {
-        return session_find_group(self, view, stream, name, &group); /* logd would deny a new one */
-    }
     if (name.size == 0) { /* not frame_refuse: even a newer catalogue has no such group */
         session_send_refusal(self, view, ERR_NOT_FOUND, "no such group");
         return FRAME_ANSWERED;
     }
-    pb_append_bytes(out, LOG_GROUP_REF__GROUP, name);
-    return 0;
+    int result = session_find_any_group(self, stream, name, ret_group);
+    if (*ret_group != NULL) {
+        pb_append_varint(out, LOG_GROUP_REF__GROUP_ID, (*ret_group)->group_id);
+    } else {
+        pb_append_bytes(out, LOG_GROUP_REF__GROUP, name);
+    }
+    return result;
 }
 
 static void partitions_append(struct buf *out, const struct catalog_stream *stream)
@@ -268,14 +264,11 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     struct request *request = NULL;
     bool is_group = describe->kind == RAILGUN__KIND__KIND_GROUP;
     struct span name = span_of_field(describe->group);
-    /* Gateways often ask about groups that the catalogue does not have. */
-    int result =
-        session_find_stream_of(self, view, span_of_field(describe->name), (struct span){0},
-                               is_group && frontd->ports == NULL ? name : span_of(""), &stream);
+    int result = session_find_stream(self, view, span_of_field(describe->name), (struct span){0},
+                                     ERR_NOT_FOUND, &stream);
     LOCAL_BUF(ref);
     if (result == 0 && is_group) {
-        group = catalog_find_group(frontd->catalog, stream, name);
-        result = group_ref(self, view, stream, group, name, &ref);
+        result = group_ref(self, view, stream, name, &ref, &group);
     }
     if (result == 0 && describe->only_settings && (!is_group || group != NULL)) {
         describe_settings(self, view, stream, group);
@@ -352,9 +345,8 @@ int wrap_pending(struct session *self, const struct frame_view *view, const Rail
                  const struct catalog_stream *stream, struct buf *meta)
 {
     const Railgun__Pending *pending = frame->pending;
-    struct span name = span_of_field(pending->group);
-    const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
-    int result = group_ref(self, view, stream, group, name, meta);
+    const struct catalog_group *group = NULL;
+    int result = group_ref(self, view, stream, span_of_field(pending->group), meta, &group);
     VIEW_WRITE(meta, log_group_ref, WITH(after, pending->after), .has_limit = pending->has_limit,
                .limit = pending->limit);
     return result;

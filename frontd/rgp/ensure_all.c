@@ -11,6 +11,7 @@
 
 #include "frontd/base/answer.h"
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/rgp/admin.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/rgp/kinds.h"
@@ -150,7 +151,12 @@ int handle_ensure_all(struct session *self, const struct frame_view *view, struc
     if (all.ensures.count > ENSURES_MAX) {
         return frame_refuse(self, view, ERR_TOO_LARGE, "ensures: at most 10,000");
     }
-    int result =
+    /* A gateway has passed the barrier for its client's call. */
+    int result = self->has_marked_corrs ? 0 : admin_await_catalog(self, view);
+    if (result != 0) {
+        return result;
+    }
+    result =
         to_raftd_has_room(raftd) ? session_query(self, view, ensure_all_done, &request) : ERR_AGAIN;
     if (result != 0) {
         return result;

@@ -298,6 +298,9 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
     } else {
         result = frame_refuse(self, &view, ERR_NO_QUORUM, OLD_LEVEL_REFUSAL);
     }
+    if (result != ERR_AGAIN) {
+        self->wait = (struct barrier_wait){0};
+    }
     return result == FRAME_ANSWERED ? 0 : result;
 }
 
@@ -307,6 +310,15 @@ static void session_room(void *ud)
     conn_retry(self->conn);
     channels_touch_session(self);
     subscriptions_session_room(self);
+}
+
+static void session_wake(struct barrier_waiter *waiter)
+{
+    struct session *self = LIST_ENTRY(waiter, struct session, waiter);
+    conn_wake(self->conn);
+    if (self->inlet != NULL) {
+        inlets_progress(self->frontd->inlets);
+    }
 }
 
 static void session_free(struct session *self)
@@ -334,6 +346,7 @@ static void session_free(struct session *self)
     list_marks_destroy(&self->marks);
     returnable_forget(self);
     auth_release(self);
+    list_remove(&self->waiter.link);
     mem_free(self);
 }
 
@@ -423,6 +436,8 @@ static struct session *session_make(struct frontd *frontd, const struct limits_a
     list_init(&self->asked);
     list_init(&self->unsent);
     list_init(&self->awaiting);
+    list_init(&self->waiter.link);
+    self->waiter.wake = session_wake;
     self->namespace_ = span_of(NAME_NAMESPACE);
     self->publisher = ++frontd->last_publisher;
     return self;

@@ -446,6 +446,7 @@ static int list_answer(struct session *self, const struct frame_view *view,
         list_groups(self, &items, limit);
     }
     list_topics_release(&items.topics);
+    VIEW_WRITE(&body, list_ok, .may_be_old = self->wait.has_failed);
     if (list->counts && counts.size > 0 && to_logd_is_linked(frontd->logd)) {
         return counts_ask(self, view, &items);
     }
@@ -481,6 +482,10 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
     }
     if (list->to_serve != NULL) {
         return pushes_answer_pushd(self, view, list->to_serve);
+    }
+    int result = frame_await_leader_briefly(self);
+    if (result != 0) {
+        return result;
     }
     struct span only = span_of_field(list->stream);
     if (list->kind == RAILGUN__KIND__KIND_GROUP && only.size != 0 &&

@@ -199,5 +199,6 @@ void list_join(struct span page, struct span answers, bool keeps_parts, struct b
         }
         pb_end(out, item);
     }
-    VIEW_WRITE(out, list_ok, .more = fields.more, .pushes = fields.pushes);
+    VIEW_WRITE(out, list_ok, .more = fields.more, .pushes = fields.pushes,
+               .may_be_old = fields.may_be_old);
 }

@@ -101,6 +101,7 @@ void list_marks_answer(struct list_marks *self, uint64_t corr, struct buf *page)
     } else {
         end_list(self, &out);
     }
+    VIEW_WRITE(&out, list_ok, .may_be_old = whole.may_be_old);
     buf_set(page, buf_span(&out));
 }
 

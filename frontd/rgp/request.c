@@ -6,7 +6,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/name.h"
-#include "common/daemon/freshness.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -152,8 +151,13 @@ static int request_go(struct asked *asked, const struct request_view *request,
     }
     int result =
         exchanges_ref(frontd->exchanges, session->namespace_, request->exchange, &exchange);
-    if (result == ERR_NOT_FOUND && freshness_is_stuck(frontd->freshness)) {
-        result = ERR_NO_QUORUM; /* as in frame_refuse */
+    if (result == ERR_NOT_FOUND) { /* as in frame_refuse */
+        enum barrier_state state =
+            session_check_barrier(session, &session->wait, frontd->settings->request_timeout_ms);
+        if (state != BARRIER_PASSED) {
+            *ret_problem = barrier_problem(frontd->barrier);
+            return state == BARRIER_WAITS ? ERR_AGAIN : ERR_NO_QUORUM;
+        }
     }
     if (result != 0) {
         *ret_problem = exchanges_problem(result);

@@ -6,7 +6,6 @@
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
 #include "common/base/mem.h"
-#include "common/daemon/freshness.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
@@ -14,7 +13,6 @@
 #include "common/wire/pb.h"
 
 #include "frontd/catalog/timer_tables.h"
-#include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/handle.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
@@ -283,7 +281,6 @@ static int find_table(struct session *self, const struct frame_view *view, struc
 {
     const struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
-    uint64_t mark = self->catalog_mark;
     int result = session_find_stream(self, view, name, span_of(""), ERR_NOT_FOUND, &stream);
     if (result != 0) {
         return result;
@@ -292,14 +289,9 @@ static int find_table(struct session *self, const struct frame_view *view, struc
     if (table != NULL) {
         return session_find_stream(self, view, table->name, span_of(""), ERR_NOT_FOUND, ret_table);
     }
-    /* Timers may have been turned on at another node a moment ago. */
-    self->catalog_mark = mark;
-    if (!to_raftd_is_fresh(frontd->raftd, &self->catalog_mark)) {
-        return ERR_AGAIN;
-    }
-    if (freshness_is_stuck(frontd->freshness)) {
-        return frame_refuse(self, view, ERR_NO_QUORUM,
-                            "this node does not have the current catalogue");
+    result = frame_await_leader(self, view); /* timers may have been turned on at another node */
+    if (result != 0) {
+        return result;
     }
     LOCAL_BUF(why);
     return frame_refuse(self, view,

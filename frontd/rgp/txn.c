@@ -16,24 +16,11 @@
 #include "common/wire/txn.h"
 
 #include "frontd/base/upstream.h"
-#include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/to_logd.h"
 
 /* The functions below return a frame result (session.h). */
-
-/* Like session_find_stream. A stream that is found must not restart the wait for a later one. */
-static int find_stream(struct session *self, const struct frame_view *view, struct span name,
-                       struct span pin, int unknown_error, const struct catalog_stream **ret_stream)
-{
-    uint64_t mark = self->catalog_mark;
-    int result = session_find_stream(self, view, name, pin, unknown_error, ret_stream);
-    if (result == 0) {
-        self->catalog_mark = mark;
-    }
-    return result;
-}
 
 /* Append the LogTarget. */
 static int check_target(struct session *self, const struct frame_view *view,
@@ -45,8 +32,8 @@ static int check_target(struct session *self, const struct frame_view *view,
         auth_require(self, view, &wish) != 0) {
         return FRAME_ANSWERED;
     }
-    int result =
-        find_stream(self, view, output->stream, output->stream_id, ERR_ENSURE_FIRST, &stream);
+    int result = session_find_stream(self, view, output->stream, output->stream_id,
+                                     ERR_ENSURE_FIRST, &stream);
     if (result == 0) {
         result = publish_admit_records(self, view, stream, output->batch, false);
     }
@@ -107,12 +94,8 @@ static int find_source(struct session *self, const struct frame_view *view, cons
     if (auth_require(self, view, &wish) != 0) {
         return FRAME_ANSWERED;
     }
-    int result = find_stream(self, view, txn->stream, (struct span){0}, ERR_NOT_FOUND, ret_stream);
-    /* A fetch at another frontd may have created the group a moment ago. */
-    if (result == 0 && catalog_find_group(self->frontd->catalog, *ret_stream, txn->group) == NULL &&
-        !to_raftd_is_fresh(self->frontd->raftd, &self->catalog_mark)) {
-        return ERR_AGAIN;
-    }
+    int result =
+        session_find_stream(self, view, txn->stream, (struct span){0}, ERR_NOT_FOUND, ret_stream);
     result = result == 0 ? session_find_group(self, view, *ret_stream, txn->group, &group) : result;
     if (result == 0) {
         pb_append_varint(meta, LOG_TXN__GROUP_ID, group->group_id);
@@ -143,7 +126,6 @@ static int txn_pass(struct session *self, const struct frame_view *view, struct 
         return result;
     }
     to_logd_flush(self); /* the outputs come after the client's earlier publishes */
-    self->catalog_mark = 0;
     request->answer = RAILGUN__FRAME__BODY_TXN_OK;
     request->publish_bytes = view->body.size;
     self->publish_bytes += request->publish_bytes;

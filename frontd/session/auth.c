@@ -121,8 +121,8 @@ static int refuse(struct credential *self, const char *why)
     return ERR_AUTH_FAILED;
 }
 
-static int check_token(const struct users *users, const Railgun__Auth *auth,
-                       struct credential *self)
+static int check_token(struct session *session, const struct users *users,
+                       const Railgun__Auth *auth, struct credential *self)
 {
     uint8_t hash[TOKEN_HASH_SIZE];
     struct span token = span_make(auth->data.data, auth->data.len);
@@ -132,6 +132,12 @@ static int check_token(const struct users *users, const Railgun__Auth *auth,
     }
     token_hash(token, hash);
     self->user = users_find_token(users, id, clock_real_us(), &self->token);
+    if (self->user == NULL) { /* it may just have been made at another node */
+        int result = frame_await_leader_briefly(session);
+        if (result != 0 || session->wait.has_failed) {
+            return result != 0 ? result : ERR_GOING_AWAY;
+        }
+    }
     if (self->user == NULL || !token_hash_equal(self->token->hash.data, hash)) {
         return refuse(self, STR_FORMAT(64, "token %.*s is wrong, expired or revoked", (int) id.size,
                                        id.data));
@@ -312,7 +318,7 @@ static int check_credential(struct session *session, const Railgun__Auth *auth,
         return freshness_is_stuck(frontd->freshness) ? ERR_GOING_AWAY : ERR_AGAIN;
     }
     return session->proof != NULL ? check_proof(session, users, credential)
-                                  : check_token(users, auth, credential);
+                                  : check_token(session, users, auth, credential);
 }
 
 /* Greet a client that has a token or a proof. */

@@ -3,6 +3,7 @@
 #include "frontd/session/session.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/client.pb-c.h"
@@ -15,7 +16,6 @@
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/timer_tables.h"
-#include "frontd/catalog/to_raftd.h"
 #include "frontd/session/urls.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
@@ -156,11 +156,11 @@ void session_send_refusal(struct session *self, const struct frame_view *view, i
 
 int frame_refuse(struct session *self, const struct frame_view *view, int error, const char *detail)
 {
-    /* What an outdated catalogue lacks may exist. */
-    if ((error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) &&
-        freshness_is_stuck(self->frontd->freshness)) {
-        error = ERR_NO_QUORUM;
-        detail = NODE_IS_OUTDATED;
+    if (error == ERR_NOT_FOUND || error == ERR_ENSURE_FIRST || error == ERR_STREAM_DELETED) {
+        int result = frame_await_leader(self, view);
+        if (result != 0) {
+            return result;
+        }
     }
     session_send_refusal(self, view, error, detail);
     return FRAME_ANSWERED;
@@ -221,6 +221,9 @@ void session_pass_reply(struct request *request, enum bus_outcome outcome,
     } else if (reply->status == ERR_STREAM_DELETED && freshness_is_stuck(self->frontd->freshness)) {
         /* a new stream may have its name */
         session_send_error(self, request->channel, request->corr, ERR_NO_QUORUM, NODE_IS_OUTDATED);
+    } else if (reply->status == ERR_NOT_FOUND && request->may_miss_group) {
+        session_send_error(self, request->channel, request->corr, ERR_NO_QUORUM,
+                           barrier_problem(self->frontd->barrier));
     } else if (reply->status != 0 && reply->meta.size == 0) {
         session_send_error(self, request->channel, request->corr, reply->status, NULL);
     } else if (reply->status != 0) {
@@ -285,6 +288,7 @@ int session_request(struct session *self, const struct frame_view *view, request
     request->session = self;
     request->channel = view->channel;
     request->corr = view->corr;
+    request->may_miss_group = self->wait.has_failed;
     session_corr_open(self, view->corr);
     list_push_back(&self->requests, &request->of_session);
     self->request_count++;
@@ -312,6 +316,42 @@ void session_request_end(struct session *self, struct request *request)
     conn_retry(self->conn);
 }
 
+/* --- the read barrier --- */
+
+enum barrier_state session_check_barrier(struct session *self, struct barrier_wait *wait,
+                                         uint64_t patience_ms)
+{
+    const struct frontd *frontd = self->frontd;
+    if (frontd->peers->node_count <= 1 && __builtin_popcountll(frontd->frontds_live) == 1) {
+        wait->has_failed = false;
+        return BARRIER_PASSED;
+    }
+    return barrier_check(frontd->barrier, wait, patience_ms, &self->waiter);
+}
+
+int frame_await_leader(struct session *self, const struct frame_view *view)
+{
+    const struct frontd *frontd = self->frontd;
+    bool is_known = catalog_is_known(frontd->catalog);
+    enum barrier_state state =
+        is_known ? session_check_barrier(self, &self->wait, frontd->settings->request_timeout_ms)
+                 : BARRIER_FAILED;
+    if (state == BARRIER_PASSED) {
+        return 0;
+    }
+    if (state == BARRIER_WAITS || (!is_known && frontd_is_starting(frontd))) {
+        return ERR_AGAIN;
+    }
+    session_send_refusal(self, view, ERR_NO_QUORUM, barrier_problem(frontd->barrier));
+    return FRAME_ANSWERED;
+}
+
+int frame_await_leader_briefly(struct session *self)
+{
+    uint64_t patience_ms = min_u64(BARRIER_BRIEF_MS, self->frontd->settings->request_timeout_ms);
+    return session_check_barrier(self, &self->wait, patience_ms) == BARRIER_WAITS ? ERR_AGAIN : 0;
+}
+
 /* --- names --- */
 
 const char *session_name_problem(const char *what, struct span name, char *out, size_t capacity)
@@ -337,15 +377,6 @@ static int refuse_unknown_stream(struct session *self, const struct frame_view *
     if (catalog_find_deleted(frontd->catalog, self->namespace_, name) != NULL) {
         return frame_refuse(self, view, ERR_STREAM_DELETED, NULL);
     }
-    if (!to_raftd_is_fresh(frontd->raftd, &self->catalog_mark)) {
-        return ERR_AGAIN;
-    }
-    if (freshness_is_stuck(frontd->freshness)) {
-        return frame_refuse(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
-    }
-    if (!catalog_is_known(frontd->catalog)) {
-        return frame_await_catalog(self, view);
-    }
     LOCAL_BUF(hint);
     const struct catalog_stream *target =
         timer_tables_target_by_name(frontd->catalog, self->namespace_, name);
@@ -369,29 +400,31 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
         return frame_refuse(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
     }
     if (pin.size != 0 && !span_equal(pin, uuid_span(&stream->id))) {
+        int result = frame_await_leader(self, view); /* the client may know a newer stream */
+        if (result != 0) {
+            return result;
+        }
         LOCAL_BUF(body);
         answer_error_body(&body, ERR_STREAM_CHANGED, NULL);
         pb_append_bytes(&body, ERROR__STREAM_ID, uuid_span(&stream->id));
         session_send_error_body(self, view->channel, view->corr, buf_span(&body));
         return FRAME_ANSWERED;
     }
-    self->catalog_mark = 0;
     *ret_stream = stream;
     return 0;
 }
 
-int session_find_stream_of(struct session *self, const struct frame_view *view, struct span name,
-                           struct span pin, struct span group,
-                           const struct catalog_stream **ret_stream)
+int session_find_any_group(struct session *self, const struct catalog_stream *stream,
+                           struct span name, const struct catalog_group **ret_group)
 {
-    uint64_t mark = self->catalog_mark;
-    int result = session_find_stream(self, view, name, pin, ERR_NOT_FOUND, ret_stream);
-    if (result != 0 || group.size == 0 ||
-        catalog_find_group(self->frontd->catalog, *ret_stream, group) != NULL) {
-        return result;
-    }
-    self->catalog_mark = mark;
-    return to_raftd_has_caught_up(self->frontd->raftd, &self->catalog_mark) ? 0 : ERR_AGAIN;
+    const struct frontd *frontd = self->frontd;
+    *ret_group = catalog_find_group(frontd->catalog, stream, name);
+    /* Gateways often name groups in memory, and have passed the barrier for their client's call. */
+    bool has_passed = frontd->ports != NULL &&
+                      !barrier_is_silent(frontd->barrier, BARRIER_BRIEF_MS) &&
+                      !freshness_is_stuck(frontd->freshness);
+    return *ret_group != NULL || name.size == 0 || has_passed ? 0
+                                                              : frame_await_leader_briefly(self);
 }
 
 int session_find_group(struct session *self, const struct frame_view *view,

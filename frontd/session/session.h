@@ -16,6 +16,7 @@
 #include "common/run/address.h"
 #include "common/wire/frame.h"
 
+#include "frontd/catalog/barrier.h"
 #include "frontd/catalog/catalog.h"
 #include "frontd/conn/conn.h"
 #include "frontd/base/frontd.h"
@@ -128,12 +129,13 @@ struct session {
     /* requests that wait in the inlet, in order. If a request ends while it waits, it stays here
      * until its frame is handled */
     struct list unsent;
-    struct list awaiting;  /* requests that this client received and may still answer */
-    uint64_t publisher;    /* the session's number, unique in this frontd */
-    uint64_t catalog_mark; /* used by to_raftd_is_fresh */
-    bool has_marked_corrs; /* only if a gateway chooses all corrs, never the client */
-    bool refuses_echo;     /* while a frame with SESSION_CORR_NO_ECHO is published */
-    bool is_dead;          /* the connection is closed; the session is freed in this turn */
+    struct list awaiting;         /* requests that this client received and may still answer */
+    uint64_t publisher;           /* the session's number, unique in this frontd */
+    struct barrier_wait wait;     /* of the frame that is being handled: see session_swap_wait */
+    struct barrier_waiter waiter; /* wakes the connection */
+    bool has_marked_corrs;        /* only if a gateway chooses all corrs, never the client */
+    bool refuses_echo;            /* while a frame with SESSION_CORR_NO_ECHO is published */
+    bool is_dead;                 /* the connection is closed; the session is freed in this turn */
 };
 
 static inline bool session_is_marked(const struct session *self, uint64_t corr, uint64_t mark)
@@ -188,8 +190,9 @@ const char *session_frame_problem(const struct session *self, struct span meta, 
 /* Answer a request with an Error, unless corr is 0. `detail` may be NULL. */
 void session_send_error(struct session *self, uint32_t channel, uint64_t corr, int error,
                         const char *detail);
-/* Refuse the frame with an Error, and return FRAME_ANSWERED. `detail` may be NULL. While the
- * catalogue is outdated, NOT_FOUND and STREAM_DELETED become NO_QUORUM: the object may exist. */
+/* Refuse the frame with an Error, and return FRAME_ANSWERED. `detail` may be NULL. An error that
+ * calls something absent (NOT_FOUND, ENSURE_FIRST, STREAM_DELETED) first needs frame_await_leader,
+ * whose result is returned. So the handler looks again, in a copy that is known to be current. */
 MUST_USE int frame_refuse(struct session *self, const struct frame_view *view, int error,
                           const char *detail);
 /* Send exactly this Error for the frame. It is for code that has no caller to stop, such as a
@@ -248,6 +251,28 @@ void session_corr_close(struct session *self, uint64_t corr);
 /* Remove a finished request from the session. */
 void session_request_end(struct session *self, struct request *request);
 
+/* --- the read barrier (frontd/catalog/barrier.h) --- */
+
+/* Like barrier_check, and the connection is woken. The only frontd of a lone node passes at once:
+ * it has seen every change that a client can know of. */
+enum barrier_state session_check_barrier(struct session *self, struct barrier_wait *wait,
+                                         uint64_t patience_ms);
+/* Wait until the catalogue here has all changes from before the frame's arrival. Returns a frame
+ * result. If the catalogue's leader stays silent, the frame is refused with NO_QUORUM. */
+MUST_USE int frame_await_leader(struct session *self, const struct frame_view *view);
+/* The same for a frame that has to work without the leader. Returns 0 or ERR_AGAIN. After a wait in
+ * vain, self->wait.has_failed is set, and the answer must not claim that something is absent. */
+MUST_USE int frame_await_leader_briefly(struct session *self);
+
+/* Whoever keeps a frame aside from the connection's input also keeps the frame's wait. Call this
+ * function before and after the frame's handler. */
+static inline void session_swap_wait(struct session *self, struct barrier_wait *wait)
+{
+    struct barrier_wait other = self->wait;
+    self->wait = *wait;
+    *wait = other;
+}
+
 /* --- names --- */
 
 /* Find a stream. `pin` is the stream_id that the client expects, or empty. Returns a frame
@@ -255,15 +280,15 @@ void session_request_end(struct session *self, struct request *request);
 MUST_USE int session_find_stream(struct session *self, const struct frame_view *view,
                                  struct span name, struct span pin, int unknown_error,
                                  const struct catalog_stream **ret_stream);
-/* The same with NOT_FOUND, for a request about `group` (empty: about none). A consumer at another
- * frontd may just have created it. So if it is unknown, the frame waits for a fresh catalogue. */
-MUST_USE int session_find_stream_of(struct session *self, const struct frame_view *view,
-                                    struct span name, struct span pin, struct span group,
-                                    const struct catalog_stream **ret_stream);
-/* Find a group in the catalogue. Returns 0, or refuses the frame with NOT_FOUND. */
+/* Find a group in the catalogue. Returns a frame result. If there is no such group, the frame is
+ * refused with NOT_FOUND. */
 MUST_USE int session_find_group(struct session *self, const struct frame_view *view,
                                 const struct catalog_stream *stream, struct span name,
                                 const struct catalog_group **ret_group);
+/* The same for a group that may be in logd's memory only: then *ret_group is NULL. Returns 0 or
+ * ERR_AGAIN. If the catalogue here may be old, logd's NOT_FOUND becomes NO_QUORUM. */
+MUST_USE int session_find_any_group(struct session *self, const struct catalog_stream *stream,
+                                    struct span name, const struct catalog_group **ret_group);
 /* Returns NULL if the name is valid, else the text for the Error, such as "stream: empty word". The
  * text is written to `out`. */
 const char *session_name_problem(const char *what, struct span name, char *out, size_t capacity);

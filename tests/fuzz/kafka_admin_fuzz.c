@@ -192,6 +192,11 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next)
     FAKE(call)->next = next;
 }
 
+void kafka_prepare_change(struct kafka_call *call, kafka_step_fn *next)
+{
+    next(call);
+}
+
 void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next)
 {
     next(call);

@@ -40,11 +40,12 @@ def stall(node: Node, *daemons: str) -> Iterator[None]:
 
 
 @contextmanager
-def cluster() -> Iterator[list[Node]]:
+def cluster(request_timeout: str = "60s") -> Iterator[list[Node]]:
+    env = {**PATIENT, "RAILGUN_FRONTD_TIMEOUTS_REQUEST": request_timeout}
     with ExitStack() as stack:
-        first = stack.enter_context(Node(*PORTS, "--cluster-port", "23400", env=PATIENT))
+        first = stack.enter_context(Node(*PORTS, "--cluster-port", "23400", env=env))
         options = *PORTS, "--join", first.adminctl("cluster", "token").split()[0], "--cluster-port"
-        others = [stack.enter_context(Node(*options, p, env=PATIENT)) for p in ("23500", "23600")]
+        others = [stack.enter_context(Node(*options, p, env=env)) for p in ("23500", "23600")]
         first.adminctl("cluster", "status", "--wait")
         yield [first, *others]
 
@@ -236,7 +237,7 @@ def test_a_node_of_a_cluster_knows_what_changed_during_its_stall(_: Node) -> Non
 
 
 def test_without_its_raftd_a_node_denies_nothing_and_goes_on(_: Node) -> None:
-    with cluster() as (first, _second, last):
+    with cluster(request_timeout="4s") as (first, _second, last):
         link = Link(last, "")
         for name in "old", "back", "jobs":
             first.adminctl("stream", "ensure", name)

@@ -93,9 +93,9 @@ void amqp_when(struct amqp_channel *self, amqp_condition_fn *until, gateway_step
 
 static bool is_fresh(struct amqp_channel *self)
 {
-    struct amqp_fresh *fresh = self->client->amqp->routing.fresh;
-    self->mark = self->mark != 0 ? self->mark : amqp_fresh_mark(fresh);
-    return amqp_fresh_has(fresh, self->mark, &self->waiter);
+    struct barrier *barrier = self->client->gateway.frontd->barrier;
+    self->mark = self->mark != 0 ? self->mark : barrier_mark(barrier);
+    return barrier_has_passed(barrier, self->mark, &self->client->gateway.session->waiter);
 }
 
 void amqp_when_fresh(struct amqp_channel *self, gateway_step_fn *next)
@@ -171,7 +171,6 @@ static void channel_free(struct amqp_channel *self)
     channel_clear(self);
     commands_end(&self->commands);
     list_remove(&self->of_busy);
-    list_remove(&self->waiter.link);
     mem_free(hash64_remove(self->client->channels, self->number));
 }
 
@@ -354,7 +353,7 @@ static bool channel_step(struct amqp_channel *self)
         gateway_call_go_on(&self->call);
         self->error = 0;
         if (self->running == NULL) { /* later commands must see what this one has changed */
-            self->mark = amqp_fresh_mark(self->client->amqp->routing.fresh);
+            self->mark = barrier_mark(self->client->gateway.frontd->barrier);
         }
         return true;
     }
@@ -397,8 +396,6 @@ static struct amqp_channel *channel_new(struct amqp_client *client, uint16_t num
     gateway_call_begin(&self->call, &client->gateway, keep_answer);
     self->client = client;
     self->number = number;
-    self->waiter.client = &client->gateway;
-    list_init(&self->waiter.link);
     list_init(&self->of_busy);
     list_init(&self->commands);
     list_init(&self->publishes);
@@ -414,7 +411,7 @@ void amqp_channels_take(struct amqp_client *client, struct amqp_command *command
     struct amqp_channel *self = hash64_get(client->channels, command->channel_number);
     command->channel = self != NULL ? self : channel_new(client, command->channel_number);
     command->read_ms = amqp_now_ms(client);
-    command->sending.mark = amqp_fresh_mark(client->amqp->routing.fresh);
+    command->sending.mark = barrier_mark(client->gateway.frontd->barrier);
     command->serial = ++client->last_serial;
     if (command->id == AMQP_CHANNEL_CLOSE_OK) {
         amqp_publish_end_drops(command->channel);

@@ -420,7 +420,7 @@ static void *amqp_start(struct frontd *frontd, struct owner *owner)
     owner_buf(owner, &self->rooms[0]);
     owner_buf(owner, &self->rooms[1]);
     self->routing = (struct amqp_routing){
-        amqp_routes_new(frontd, owner), amqp_fresh_new(frontd, owner), chain_producers_new(owner)};
+        amqp_routes_new(frontd, owner), amqp_holds_new(frontd, owner), chain_producers_new(owner)};
     self->received =
         metrics_counter(metrics, "railgun_amqp_received_total", "Messages from AMQP clients.");
     self->sent = metrics_counter(metrics, "railgun_amqp_sent_total", "Messages to AMQP clients.");

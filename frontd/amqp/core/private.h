@@ -120,7 +120,6 @@ struct amqp_channel {
     struct amqp_command *running;
     amqp_condition_fn *until; /* of the next step; may be NULL */
     uint64_t mark;
-    struct amqp_fresh_waiter waiter;
     uint64_t pause_ms;
     uint64_t repeats_since_ms;
     struct buf farewell; /* channel.close or close-ok; not empty: the channel is to close */

@@ -134,7 +134,7 @@ static void take_letters(struct relay *self, const struct gateway_answer *delive
         struct letter *letter = letter_new(&walk, self->post->shared->routing->routes,
                                            self->gateway.session->namespace_);
         letter->bytes = left - walk.batch.size;
-        letter->sending.mark = amqp_fresh_mark(self->post->shared->routing->fresh);
+        letter->sending.mark = barrier_mark(self->gateway.frontd->barrier);
         letter->sending.patience_ms = PATIENCE_MS;
         retries_recall(&self->post->retries, letter);
         list_push_back(&self->unsent, &letter->link);

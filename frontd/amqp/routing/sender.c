@@ -38,7 +38,7 @@ struct amqp_sender {
     struct gateway_publisher *publisher;
     const struct chains *chains;
     uint64_t streams_serial; /* of the catalogue, when no copy was open for a replaced stream */
-    struct amqp_fresh_waiter waiter;
+    struct amqp_hold_waiter waiter;
     struct buf waiting; /* the copies of one message */
     size_t waiting_from;
     struct list rerouted; /* sendings that have lost a stream */
@@ -68,7 +68,7 @@ static void copy_end(struct amqp_sender *self, struct note note, int error)
         sending->error = error;
     }
     if (error == ERR_STREAM_DELETED) { /* at once, or later messages would overtake it */
-        sending->mark = amqp_fresh_mark(self->routing->fresh);
+        sending->mark = barrier_mark(self->client->frontd->barrier);
         list_push_once(&self->rerouted, &sending->link);
         gateway_wake(self->client);
     }
@@ -186,15 +186,15 @@ static void publish_waiting(struct amqp_sender *self)
 static bool route(struct amqp_sender *self, const struct amqp_sending *sending, bool may_use_cache,
                   struct amqp_route *ret_route)
 {
-    struct amqp_fresh *fresh = self->routing->fresh;
+    struct amqp_holds *holds = self->routing->holds;
     if (self->waiting.size != 0 ||
-        (!may_use_cache && !amqp_fresh_may_route(fresh, sending->mark, &self->waiter))) {
+        (!may_use_cache && !amqp_holds_may_route(holds, sending->mark, &self->waiter))) {
         return false;
     }
     *ret_route = amqp_routes_find(self->routing->routes, self->client->session->namespace_,
                                   sending->exchange, &sending->message);
     return !may_use_cache || ret_route->is_complete ||
-           amqp_fresh_may_route(fresh, sending->mark, &self->waiter);
+           amqp_holds_may_route(holds, sending->mark, &self->waiter);
 }
 
 bool amqp_sender_route(struct amqp_sender *self, const struct amqp_sending *sending,

@@ -3,13 +3,13 @@
 #ifndef FRONTD_AMQP_ROUTING_SENDER_H
 #define FRONTD_AMQP_ROUTING_SENDER_H
 
-#include "frontd/amqp/routing/fresh.h"
+#include "frontd/amqp/routing/holds.h"
 #include "frontd/amqp/routing/routes.h"
 
 /* All connections of a gateway share these. */
 struct amqp_routing {
     struct amqp_routes *routes;
-    struct amqp_fresh *fresh;
+    struct amqp_holds *holds;
     struct chain_producers *producers;
 };
 
@@ -24,7 +24,7 @@ struct amqp_sending {
     /* set by the caller; the rest is zeroed */
     struct amqp_message message;
     struct span exchange; /* where routing begins */
-    uint64_t mark;        /* from when the message was read: see fresh.h */
+    uint64_t mark;        /* from when the message was read: see barrier.h */
     uint32_t patience_ms; /* a copy that fails for so long is refused; 0: never */
     /* The log groups, 8 bytes each, of the streams that have a copy or are getting one. They get no
      * other. The caller may fill it, and releases it. */

@@ -339,6 +339,8 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
         struct change *change = &all->items[i];
         if (!catalog_is_known(call->frontd->catalog)) {
             change_fail(change, KAFKA_REQUEST_TIMED_OUT, "this node is starting");
+        } else if (call->is_catalog_in_doubt) {
+            change_fail(change, KAFKA_REQUEST_TIMED_OUT, "the catalogue has no reachable leader");
         } else if (room <= 0) {
             change_fail(change, KAFKA_INVALID_REQUEST, "too many partitions in one request");
         } else if (call->kept_bytes > KAFKA_REPLY_BYTES) {
@@ -628,7 +630,7 @@ static void create_begin(struct kafka_call *call)
 
 void admin_create_topics(struct kafka_call *call)
 {
-    kafka_refresh_catalog(call, create_begin);
+    kafka_prepare_change(call, create_begin);
 }
 
 static void wanted_end(struct kafka_call *call)
@@ -705,7 +707,7 @@ static void grow_begin(struct kafka_call *call)
 
 void admin_create_partitions(struct kafka_call *call)
 {
-    kafka_refresh_catalog(call, grow_begin);
+    kafka_prepare_change(call, grow_begin);
 }
 
 /* --- AlterConfigs and IncrementalAlterConfigs --- */
@@ -777,7 +779,7 @@ static void alter_end(struct kafka_call *call)
     const struct changes *all = call->state;
     for (int64_t i = 0; i < all->count && all->rounds < ROUNDS_MAX; i++) {
         if (all->items[i].is_overtaken) {
-            kafka_refresh_catalog(call, alter_begin);
+            kafka_prepare_change(call, alter_begin);
             return;
         }
     }
@@ -804,7 +806,7 @@ static void alter(struct kafka_call *call, change_read_fn *read)
     struct changes *none = call->state = KAFKA_NEW(call, 1, struct changes);
     *none = (struct changes){.request = call->in, .read = read};
     KAFKA_WRITE(&call->out, PUT(I32, 0));
-    kafka_refresh_catalog(call, alter_begin);
+    kafka_prepare_change(call, alter_begin);
 }
 
 void admin_alter_configs(struct kafka_call *call)
@@ -873,5 +875,5 @@ static void delete_begin(struct kafka_call *call)
 
 void admin_delete_topics(struct kafka_call *call)
 {
-    kafka_refresh_catalog(call, delete_begin);
+    kafka_prepare_change(call, delete_begin);
 }

@@ -190,9 +190,6 @@ void kafka_call_free(struct open_call *self)
         self->call.on_end(&self->call);
     }
     kafka_end_turn(self);
-    if (self->confirming != NULL) {
-        self->confirming->ud = NULL;
-    }
     LIST_EACH (struct insert, insert, &self->inserts, link) {
         slice_release(&insert->bytes);
     }

@@ -70,6 +70,7 @@ struct kafka_call {
     uint64_t kept_bytes;       /* memory that is freed with the call, without the request */
     size_t looks;              /* at streams, for kafka_may_group */
     bool is_catalog_confirmed; /* see kafka_confirm_catalog */
+    bool is_catalog_in_doubt;  /* the call has waited in vain for the catalogue's leader */
     /* If set, it is called once before the call is freed: after the reply, or without a reply if
      * the connection has closed. Whoever keeps a pointer to the call forgets it here. */
     kafka_step_fn *on_end;
@@ -101,8 +102,10 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next);
 /* Like kafka_then, but first wait for all changes that the catalogue's leader has now. If that
  * fails, call->is_catalog_confirmed is false: what this node does not know may exist. */
 void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next);
-/* The same for requests that only show the catalogue. It also asks on a single node, where another
- * daemon may have told the client of a change first. It does not wait for a raftd that is stuck. */
+/* The same for requests that plan a change from the catalogue. It also asks on a lone node, where
+ * another frontd may have told the client of a change first. */
+void kafka_prepare_change(struct kafka_call *call, kafka_step_fn *next);
+/* Like kafka_prepare_change, with a brief wait, for requests that only show the catalogue. */
 void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next);
 /* Like kafka_then, but first wait for this gateway's calls that have taken one of these keys. The
  * call holds its keys until it ends, and borrows them. After timeouts.request, it goes on without

@@ -200,7 +200,7 @@ static bool client_step(void *ud, struct span *input)
     if (self->gateway.queued_bytes != 0) {
         return kafka_pass_frame(self);
     }
-    if (first != NULL && gateway_call_is_due(&first->inner) && first->confirming == NULL) {
+    if (first != NULL && gateway_call_is_due(&first->inner) && !kafka_awaits_leader(first)) {
         kafka_step_fn *next = first->next;
         gateway_call_go_on(&first->inner);
         if (first->next == next && gateway_call_is_due(&first->inner)) {

@@ -42,7 +42,8 @@ static void write_topic(struct kafka_call *call, const struct kafka_wanted *want
     const struct catalog_stream *first = NULL;
     struct span name = wanted->name;
     struct span id = wanted->id;
-    enum kafka_error error = KAFKA_UNKNOWN_TOPIC_ID;
+    enum kafka_error error =
+        call->is_catalog_in_doubt ? KAFKA_LEADER_NOT_AVAILABLE : KAFKA_UNKNOWN_TOPIC_ID;
     int64_t count = 0;
     if (wanted->is_by_id && (first = kafka_find_topic_id(call, id)) != NULL) {
         name = kafka_topic_name(first);
@@ -192,7 +193,7 @@ void kafka_metadata(struct kafka_call *call)
     }
     if (has_new) {
         call->kafka->parts[1].create(call, self->topics, self->count, metadata_reply);
-    } else if (lacks_id) {
+    } else if (lacks_id || self->count < 0) {
         kafka_refresh_catalog(call, metadata_reply);
     } else {
         kafka_then(call, metadata_reply);

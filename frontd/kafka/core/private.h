@@ -123,7 +123,8 @@ struct open_call {
     struct list inserts;
     size_t inserted_bytes;
     kafka_step_fn *next;
-    struct request *confirming;         /* see confirm.c; `next` waits for it */
+    struct barrier_wait wait;
+    uint64_t patience_ms; /* how long `next` may wait at the read barrier; 0: it does not wait */
     const struct kafka_broker *brokers; /* NULL until needed */
     size_t broker_count;
     struct kafka_turn *turn;  /* see kafka_take_turn; or NULL */
@@ -133,6 +134,9 @@ struct open_call {
     bool is_produce;
     bool lets_next_begin; /* a Produce that has sent all its frames */
 };
+
+/* Must the next step still wait at the read barrier? Then the client is woken later. */
+bool kafka_awaits_leader(struct open_call *self);
 
 static inline struct open_call *open_call_of(const struct kafka_call *call)
 {

@@ -109,7 +109,11 @@ enum kafka_error kafka_find_any_partition(const struct kafka_call *call, struct 
                      : NULL;
     }
     *ret_stream = stream;
-    return stream != NULL ? KAFKA_OK : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    if (stream != NULL) {
+        return KAFKA_OK;
+    }
+    return call->is_catalog_in_doubt ? KAFKA_LEADER_NOT_AVAILABLE
+                                     : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span topic,

@@ -124,7 +124,7 @@ static bool may_delete(struct kafka_call *call, const struct known_group *group)
                                               !is_in_others_stream(call, group->name));
 }
 
-void groups_delete(struct kafka_call *call)
+static void deletions_begin(struct kafka_call *call)
 {
     struct deletions *all = call->state = KAFKA_NEW(call, 1, struct deletions);
     KAFKA_READ(&call->in, GET(ARRAY, &all->count));
@@ -150,4 +150,9 @@ void groups_delete(struct kafka_call *call)
     hash_destroy(&known.by_native);
     deletions_ask(call, BODY(DESCRIBE), deletion_look);
     kafka_then(call, deletions_apply);
+}
+
+void groups_delete(struct kafka_call *call)
+{
+    kafka_prepare_change(call, deletions_begin);
 }

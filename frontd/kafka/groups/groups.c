@@ -46,6 +46,19 @@ struct span groups_native_name(struct kafka_call *call, struct span group)
     return kafka_keep(call, buf_span(&name));
 }
 
+/* Is the group unknown here, in a catalogue that may be old? */
+static bool may_be_elsewhere(struct kafka_call *call, struct span group, struct span native)
+{
+    if (!call->is_catalog_in_doubt || coordinator_find(groups_coordinator(call), group) != NULL) {
+        return false;
+    }
+    const struct catalog_group **stored =
+        catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
+    bool is_unknown = stored[0] == NULL;
+    mem_free(stored);
+    return is_unknown;
+}
+
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native)
 {
     *ret_native = groups_native_name(call, group);
@@ -63,7 +76,7 @@ int groups_check(struct kafka_call *call, struct span group, struct span *ret_na
         return KAFKA_NOT_COORDINATOR;
     }
     handover_take(groups_handover(call), group);
-    return 0;
+    return may_be_elsewhere(call, group, *ret_native) ? KAFKA_COORDINATOR_NOT_AVAILABLE : 0;
 }
 
 int groups_check_for(struct kafka_call *call, enum kafka_need need, struct span group,

@@ -55,7 +55,7 @@ static void positions_reply(struct kafka_call *call)
     kafka_reply(call);
 }
 
-void offsets_delete(struct kafka_call *call)
+static void positions_begin(struct kafka_call *call)
 {
     struct partitions *list = call->state = KAFKA_NEW(call, 1, struct partitions);
     struct span name = {0};
@@ -85,4 +85,9 @@ void offsets_delete(struct kafka_call *call)
         }
     }
     kafka_then(call, positions_reply);
+}
+
+void offsets_delete(struct kafka_call *call)
+{
+    kafka_prepare_change(call, positions_begin);
 }

@@ -113,16 +113,36 @@ static void route_start(struct jet_call *call, const struct route *route, struct
     }
 }
 
+static const struct route *route_of(struct span subject)
+{
+    for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
+        if (routes[i].names == NO_NAME ? span_is(subject, routes[i].words)
+                                       : span_begins_with(subject, span_of(routes[i].words))) {
+            return &routes[i];
+        }
+    }
+    return NULL;
+}
+
+bool jet_may_miss_group(struct jet *self, struct span subject, bool is_pull)
+{
+    const struct route *route = is_pull ? NULL : route_of(subject);
+    if (!is_pull && (route == NULL || route->names != CONSUMER)) {
+        return route != NULL && route->names == STREAM &&
+               (route->start == jet_list_names || route->start == jet_list_infos);
+    }
+    LOCAL_BUF(stream);
+    LOCAL_BUF(group);
+    struct span rest = span_after(subject, is_pull ? 0 : strlen(route->words));
+    jet_stream_name(&stream, str_take(&rest, '.'));
+    jet_group_name(&group, str_take(&rest, '.'));
+    return jet_find_group(self, buf_span(&stream), buf_span(&group)) == NULL;
+}
+
 void jet_api(struct jet *self, struct span subject, const struct nats_message *message)
 {
     struct jet_call *call = jet_call_new(self, message->reply);
-    const struct route *route = NULL;
-    for (size_t i = 0; route == NULL && i < sizeof(routes) / sizeof(routes[0]); i++) {
-        if (routes[i].names == NO_NAME ? span_is(subject, routes[i].words)
-                                       : span_begins_with(subject, span_of(routes[i].words))) {
-            route = &routes[i];
-        }
-    }
+    const struct route *route = route_of(subject);
     call->type = route != NULL ? route->type : NULL;
     call->is_direct = span_begins_with(subject, span_of("API.DIRECT.")) ||
                       span_begins_with(subject, span_of("API.CONSUMER.MSG."));

@@ -6,7 +6,7 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
-#include "frontd/catalog/to_raftd.h"
+#include "frontd/catalog/peers.h"
 #include "frontd/nats/jetstream/offline.h"
 #include "frontd/session/auth.h"
 
@@ -70,6 +70,20 @@ static bool gets_from_table(struct jet *self, struct span rest)
     return true;
 }
 
+/* Must the request wait at the read barrier? Another node may just have created or changed what it
+ * names. On a lone node, only a group that a consumer has created can be missing. */
+static bool awaits_leader(struct jet *self, struct span rest, bool is_pull)
+{
+    if ((is_pull ? hash_get(self->members, rest) != NULL : gets_from_table(self, rest)) ||
+        self->host->is_isolated(self->client)) {
+        return false;
+    }
+    if (self->frontd->peers->node_count <= 1 && !jet_may_miss_group(self, rest, is_pull)) {
+        return false;
+    }
+    return session_check_barrier(self->session, &self->wait, BARRIER_BRIEF_MS) == BARRIER_WAITS;
+}
+
 static bool pulls_offline(struct jet *self, struct span rest)
 {
     buf_reset(&self->text);
@@ -104,14 +118,11 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
         jet_flow_answer(self, rest);
     } else {
         bool is_pull = take_prefix(&rest, "API.CONSUMER.MSG.NEXT.");
-        /* another node may just have created or changed what the request names */
-        if ((is_pull ? hash_get(self->members, rest) == NULL : !gets_from_table(self, rest)) &&
-            !self->host->is_isolated(self->client) &&
-            !to_raftd_is_fresh(self->frontd->raftd, &self->catalog_mark)) {
+        if (awaits_leader(self, rest, is_pull)) {
             conn_block(self->client->conn);
             return JET_AGAIN;
         }
-        self->catalog_mark = 0;
+        self->wait = (struct barrier_wait){0};
         jet_flush(self);
         jet_trace(self, message);
         if (is_pull && pulls_offline(self, rest)) {

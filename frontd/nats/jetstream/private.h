@@ -58,8 +58,8 @@ struct jet {
     struct session *session;
     const struct jet_host *host;
     struct gateway_client *client;
-    uint64_t id; /* random */
-    uint64_t catalog_mark;
+    uint64_t id;                 /* random */
+    struct barrier_wait wait;    /* of the request that is first in the input */
     uint64_t unwatched_us;       /* in this turn of the loop, nobody watches requests */
     struct jet_traits traits;    /* of the stream that jet_index_stream has found */
     const char *subject_problem; /* why it has refused a subject with a stream's prefix; or NULL */
@@ -261,6 +261,9 @@ void jet_list_infos(struct jet_call *call, struct span json);
 /* --- api.c, streams.c and consumers.c --- */
 /* `subject` is what follows "$JS.". */
 void jet_api(struct jet *self, struct span subject, const struct nats_message *message);
+/* Does the request list consumers, or name one that the catalogue here lacks? The subject of a pull
+ * has only the names. */
+bool jet_may_miss_group(struct jet *self, struct span subject, bool is_pull);
 void jet_stream_create(struct jet_call *call, struct span json);
 void jet_stream_update(struct jet_call *call, struct span json);
 void jet_stream_delete(struct jet_call *call, struct span json);

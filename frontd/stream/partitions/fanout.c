@@ -13,6 +13,7 @@ enum { AGAIN_MS = 5, FOLLOW_MS = 100 };
 
 struct queued {
     struct list of_queue;
+    struct barrier_wait wait;
     struct frame_view view;
     struct payload *bytes;
     uint64_t window_bytes;
@@ -87,7 +88,9 @@ bool fanout_flush(struct fanout *self)
             session->publish_bytes > session->frontd->settings->publish_window_bytes;
         session->is_on_errand = frame->sender == JOB_OF_ERRAND;
         session->is_own_frame = frame->sender == JOB_OF_SERVER;
+        session_swap_wait(session, &frame->wait);
         int result = lacks_window ? ERR_AGAIN : self->handle(session, &frame->view, frame->bytes);
+        session_swap_wait(session, &frame->wait);
         session->is_on_errand = session->is_own_frame = false;
         if (result == ERR_AGAIN) {
             fanout_wake(self, AGAIN_MS);

@@ -22,6 +22,7 @@ struct inlet_entry {
     struct frame_view view; /* the frame's body is in `bytes` */
     struct slice bytes;
     struct inlet_memo memo;
+    struct barrier_wait wait;
     uint64_t since_ms;
     bool is_looked_up;
 };
@@ -195,7 +196,8 @@ static bool inlet_keep(struct inlet *self, struct inlets *inlets, const struct f
     if (entry == NULL) {
         return false;
     }
-    *entry = (struct inlet_entry){.kind = kind, .view = *view, .memo = *memo};
+    *entry = (struct inlet_entry){
+        .kind = kind, .view = *view, .memo = *memo, .wait = self->session->wait};
     if (view->body.size < COPY_BELOW && view->body.size < payload_size(owner) / 2) {
         copy = payload_copy(view->body);
         if (copy == NULL) {
@@ -303,8 +305,10 @@ static bool inlet_run(struct inlet *self, struct inlets *inlets)
             return true;
         }
         uint64_t done = entry->memo.done;
+        session_swap_wait(self->session, &entry->wait);
         int result = inlet_step(inlets, self->session, entry->kind, &entry->view,
                                 entry->bytes.owner, &entry->memo);
+        session_swap_wait(self->session, &entry->wait);
         if (result != ERR_AGAIN || entry->memo.done != done) {
             self->progress_ms = loop_now_ms(inlets->frontd->loop);
         }

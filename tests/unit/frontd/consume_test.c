@@ -3,6 +3,8 @@
 #include <signal.h>
 
 #include "common/base/err.h"
+#include "common/bus/dir.h"
+#include "common/store/fs.h"
 #include "common/wire/frame.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -155,6 +157,27 @@ TEST(consume_creates_a_missing_group)
     }
 }
 
+/* Ask for an absent stream. Returns whether frontd has asked the catalogue's leader about it. */
+static bool asks_leader(struct client *client)
+{
+    char stream[] = "absent";
+    Railgun__Describe describe = RAILGUN__DESCRIBE__INIT;
+    describe.has_kind = true;
+    describe.kind = RAILGUN__KIND__KIND_STREAM;
+    describe.name = stream;
+    unsigned asked = client->front->revisions_asked;
+    client_send(client, 0, 1, BODY(DESCRIBE), &describe);
+    Railgun__Frame *frame = client_expect(client, BODY(ERROR), 1);
+    ck_assert_int_eq(frame->error->code, -ERR_NOT_FOUND);
+    SCAN_FREE(&frame);
+    return client->front->revisions_asked > asked;
+}
+
+TEST_WITH(client, the_only_frontd_of_a_lone_node_knows_by_itself_what_is_absent)
+{
+    FRONT_UNTIL(client->front, !asks_leader(client));
+}
+
 TEST_WITH(client, a_group_that_a_consumer_at_another_frontd_has_just_created_is_found)
 {
     struct front *front = client->front;
@@ -165,6 +188,12 @@ TEST_WITH(client, a_group_that_a_consumer_at_another_frontd_has_just_created_is_
     describe.kind = RAILGUN__KIND__KIND_GROUP;
     describe.name = stream;
     describe.group = group;
+    struct bus_dir dir;
+    ck_assert_int_eq(bus_dir_open(&dir, front->run_dir), 0);
+    LOCAL_FD(other_frontd, bus_dir_lock(&dir, "frontd-1"));
+    bus_dir_close(&dir);
+    ck_assert_int_ge(other_frontd, 0);
+    FRONT_UNTIL(front, asks_leader(client));
     unsigned asked = front->revisions_asked;
     front->revision++; /* raftd has the change, but has not sent it yet */
     client_send(client, 0, 2, BODY(DESCRIBE), &describe);

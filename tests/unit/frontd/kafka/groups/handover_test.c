@@ -158,6 +158,11 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next)
     CLIENT(call)->next = next;
 }
 
+void kafka_prepare_change(struct kafka_call *call, kafka_step_fn *next)
+{
+    next(call);
+}
+
 void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next)
 {
     next(call);
