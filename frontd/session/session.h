@@ -23,6 +23,7 @@
 #include "frontd/conn/limits.h"
 #include "frontd/base/request.h"
 #include "frontd/session/outlet.h"
+#include "frontd/session/patience.h"
 
 /* Who the client is, as decided when it sent Hello. */
 struct identity {
@@ -131,6 +132,7 @@ struct session {
     struct list unsent;
     struct list awaiting;         /* requests that this client received and may still answer */
     uint64_t publisher;           /* the session's number, unique in this frontd */
+    struct patience patience;     /* of the frame that is being handled */
     struct barrier_wait wait;     /* of the frame that is being handled: see session_swap_wait */
     struct barrier_waiter waiter; /* wakes the connection */
     bool has_marked_corrs;        /* only if a gateway chooses all corrs, never the client */

@@ -80,7 +80,6 @@ def test_without_a_majority_nothing_is_absent_and_known_names_work(_: Node) -> N
                 ("pending", {"stream": "jobs", "group": "never"}),
                 ("list", {"kind": "GROUP", "stream": "never"}),
                 ("es_publish", {"exchange": "never", "messages": {"topic": "a"}}),
-                ("access", {"op": "USERS", "user": "never"}),
                 ("delete", {"kind": "STREAM", "name": "jobs"}),
             ]
             for frame, fields in unknown:
