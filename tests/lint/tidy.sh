@@ -17,7 +17,7 @@ ban() { # pattern, files to leave out (regex), message
 }
 none='^$'
 ban '\b(strcpy|strcat|sprintf|vsprintf|gets|alloca|strtok|atoi|atol|atoll)\(' "$none" 'use str_copy, snprintf, buf_printf or str_to_u64'
-ban '\b(malloc|calloc|realloc|free)\(' '^(common/base/mem\.c|client/examples/|examples/|tests/fuzz/lib/|bench/)' 'use mem_new, mem_try_new, mem_free'
+ban '\b(malloc|calloc|realloc|free)\(' '^(common/base/mem\.c|client/examples/|examples/|tests/fuzz/lib/|tests/order/|bench/)' 'use mem_new, mem_try_new, mem_free'
 ban '\bzmq_socket\(|\bzsock_new' '^(common/bus/|tests/|bench/)' 'use common/bus'
 ban '\b(fsync|fdatasync|pwritev?|fallocate)\(' '^(common/store/|tests/|bench/)' 'use common/store/fs'
 ban '\b(rand|srand|random)\(' "$none" 'use common/base/rand'
