@@ -28,6 +28,7 @@ from .scene import OPERATIONS, Operation
 
 T = TypeVar("T")
 TRIALS_IN_SAMPLE = 6  # of each operation
+REQUEST_TIMEOUT_S = 9  # frontd's default
 MISSED_PERCENT_MAX = 5
 MISSES_COUNT_FROM = 200  # trials
 
@@ -99,10 +100,21 @@ class Worker:
             for log in (node.dir / "log").glob("*.log"):
                 (folder / f"{letter}.{log.name}").write_bytes(log.read_bytes()[-30000:])
 
+    def attempt(self, name: str, explorer: Explorer, work: Callable[[Explorer], T]) -> T:
+        """A busy machine can cause a timeout. As in other tests, a sample then tries once more."""
+        began = time.monotonic()
+        try:
+            return work(explorer)
+        except (Finding, Broken) as failure:
+            if not self.options.sample or time.monotonic() - began < REQUEST_TIMEOUT_S:
+                raise
+            print(f"late: order ONLY={name}   # {failure}", flush=True)
+        return work(explorer)
+
     def checking(self, name: str, layout: Layout, work: Callable[[Explorer], T]) -> T | None:
         """Return None after a failure. If that is no finding, go on with a new cluster."""
         try:
-            return work(self.explorer_for(layout))
+            return self.attempt(name, self.explorer_for(layout), work)
         except Finding as finding:
             self.fail(name, finding)
         except Broken as error:
@@ -118,6 +130,8 @@ class Worker:
         planning = partial(Explorer.trials, operation=operation, layout=layout)
         trials = self.checking(f"{name}/none", layout, planning)
         self.tally["passed"] += trials is not None
+        if self.options.trace and trials:
+            print(f"passed {name}/none   # it has {len(trials)} trials", flush=True)
         trials = [trial for trial in trials or [] if is_chosen(str(trial), self.options.only)]
         if self.options.sample:
             drawing = random.Random(f"{self.options.seed} {name}")

@@ -44,6 +44,7 @@ class Machine(nodes.Machine):
         timing = re.compile("_INTERVAL|_TIMEOUTS_CATALOG|_MAX_LAG")
         self.env = {key: value for key, value in self.env.items() if not timing.search(key)}
         self.env["INJECTOR"] = str(folder / "injector")
+        self.env["RAILGUN_FRONTD_AWAKE"] = "0"  # busy-waiting only costs time here
 
 
 class Node(nodes.Node):

@@ -34,8 +34,8 @@ class Explorer:
         cluster, name = self.cluster, f"t{next(self.numbers)}x"
         eventually(partial(cluster.name_nodes, layout))
         with ExitStack() as cleanup:
-            cleanup.callback(eventually, partial(cluster.delete_streams, name))
             scene = Scene(cluster, layout, name, cleanup)
+            scene.afterwards(partial(cluster.delete_streams, name))
             if is_impatient:
                 scene.patience = PATIENCE_IN_STALL_S
             case = operation.prepare(scene)

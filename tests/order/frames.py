@@ -117,7 +117,7 @@ class Link:
         self.unread.remove(frame)
         return frame
 
-    def send(self, frame: str, channel: int = 0, **fields: Any) -> int:
+    def send(self, frame: str, channel: int = 0, /, **fields: Any) -> int:
         """Send a request without waiting. Return its number, for `answer`."""
         corr = next(self.numbers)
         self.requests[corr] = f"{frame} {fields.get('op', fields.get('kind', ''))}".strip()
@@ -130,7 +130,7 @@ class Link:
             check(frame["error"], self.requests[corr])
         return next(body for body in frame.values() if isinstance(body, dict))
 
-    def ask(self, frame: str, channel: int = 0, **fields: Any) -> Fields:
+    def ask(self, frame: str, channel: int = 0, /, **fields: Any) -> Fields:
         return self.answer(self.send(frame, channel, **fields))
 
     def receive(self, body: str, channel: int = 1) -> Fields:

@@ -59,7 +59,7 @@ def faults_at(message: Message, nth: int, layout: Layout, has_undo: bool) -> lis
     is_stored = message.sender.startswith(("logd", "raftd"))
     wanted = {
         "cut": not is_raft or nth == 1,
-        "late": not is_raft or nth == 1,
+        "late": not is_raft or proposes,  # one slow follower delays nothing
         "crash": is_stored and (proposes or not (is_raft or is_progress)),
         "handover": layout == FAR and (proposes or (asks_work and message.receiver in leaders)),
         "stall": has_undo and asks_work and can_replace and layout.size > 1,
@@ -70,10 +70,14 @@ def faults_at(message: Message, nth: int, layout: Layout, has_undo: bool) -> lis
 def plan(
     operation: Operation, layout: Layout, messages: Counter[Message], has_undo: bool
 ) -> list[Trial]:
-    return [
-        Trial(operation, layout, fault, message, nth)
-        for message, count in sorted(messages.items())
-        if message.type in TYPES and not BACKGROUND.match(TYPES[message.type])
-        for nth in range(1, min(count, REPEATS_MAX) + 1)
-        for fault in faults_at(message, nth, layout, has_undo)
-    ]
+    trials: dict[object, Trial] = {}
+    for message, count in sorted(messages.items()):
+        if message.type not in TYPES or BACKGROUND.match(TYPES[message.type]):
+            continue
+        for nth in range(1, min(count, REPEATS_MAX) + 1):
+            for fault in faults_at(message, nth, layout, has_undo):
+                # A daemon sends an event to all its peers at once, so one copy stands for all.
+                is_broadcast = fault in ("crash", "handover") and KINDS[message.kind] == "event"
+                key = fault, message._replace(receiver="") if is_broadcast else message, nth
+                trials.setdefault(key, Trial(operation, layout, fault, message, nth))
+    return list(trials.values())

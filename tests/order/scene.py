@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple
 
-from laws.verdict import PATIENCE
+from laws.verdict import PATIENCE, eventually
 
 from .cluster import FAR, LONE, NEAR, SINGLE, Cluster, Layout, Node
 from .frames import Fields, Link
@@ -59,6 +59,10 @@ class Scene:
         self.replicas = layout.replicas
         self.patience = PATIENCE
         self.client = self.connect(self.here)
+
+    def afterwards(self, tidy: Callable[[], object]) -> None:
+        """Call it at the end of the trial, and again while the cluster is unavailable."""
+        self.cleanup.callback(lambda: eventually(tidy))
 
     def connect(self, node: Node) -> Link:
         return self.cleanup.enter_context(closing(node.connect()))

@@ -9,7 +9,7 @@ A bug is found if a test fails with it, and passes without it. Its rule names th
     FOLDER WORD            the tests of tests/unit/FOLDER whose names contain the word
     system WORD            the same for tests/system
     gateways/NAME WORD     the same for NAME_test.py in tests/gateways
-    JUDGE VARIABLE=VALUE   make laws, beside-kafka, beside-nats or beside-rabbit with the variables
+    JUDGE VARIABLE=VALUE   make laws, order, beside-kafka, beside-nats or beside-rabbit with these
 
 The lists raft, logd and table_storm each have one test for all their bugs. The logs stay in
 BUILD_DIR/planted.
@@ -34,7 +34,7 @@ from programs import SIM, SYSTEM, build_with, copy_build  # noqa: E402
 from runner import PROCESSORS, own_network  # noqa: E402
 
 STORM_SEEDS = 1, 1, 2, 3, 4  # a storm meets a bug only by chance
-JUDGES = "laws", "beside-kafka", "beside-nats", "beside-rabbit"
+JUDGES = "laws", "order", "beside-kafka", "beside-nats", "beside-rabbit"
 PYTHON = "/usr/bin/python3 -B"
 FAILED_TEST = r"^FAILED (\w+.*)"
 

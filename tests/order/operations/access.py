@@ -22,8 +22,11 @@ class User:
     def __init__(self, scene: Scene, exists: bool = True) -> None:
         self.scene, self.name = scene, scene.name
         self.token = {"token_id": self.name.ljust(8, "x")}
-        self.token_with_hash = {**self.token, "hash": hashlib.sha256(self.name.encode()).digest()}
-        scene.cleanup.callback(self.delete, scene.there)
+        self.token_with_hash: Fields = {
+            **self.token,
+            "hash": hashlib.sha256(self.name.encode()).digest(),
+        }
+        scene.afterwards(lambda: self.delete(scene.there))
         if exists:
             self.change(scene.there, "ADD_USER", namespace="default", roles="read")
 
@@ -139,7 +142,7 @@ def set_quota(scene: Scene) -> Case:
         quotas = node.ask("access", op="QUOTAS", namespace=scene.name)["quotas"]
         return [quota["streams"] for quota in quotas]
 
-    scene.cleanup.callback(scene.there.ask, "access", **request())
+    scene.afterwards(lambda: scene.there.ask("access", **request()))
     return Case(
         lambda: "revision" in scene.client.ask("access", **request(streams=5)),
         True,

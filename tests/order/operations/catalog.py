@@ -24,11 +24,11 @@ class Thing:
             self.fields["group"] = "g"
             scene.stream(records=3)
         if kind == "exchange":
-            scene.cleanup.callback(self.delete, scene.there)
+            scene.afterwards(lambda: self.delete(scene.there))
 
     def ensuring(self, description: str, version: int) -> Fields:
         replicas = {"replicas": self.scene.replicas} if self.kind == "stream" else {}
-        spec = {"description": description, **replicas}
+        spec: Fields = {"description": description, **replicas}
         return {**self.fields, "version": version, SPECS[self.kind]: spec}
 
     def delete(self, node: Node) -> None:
@@ -39,10 +39,11 @@ class Thing:
         return node.describe(self.kind, self.scene.name, self.fields.get("group", ""))
 
     def description(self, node: Node) -> str | None:
-        return self.info(node).get("spec", {}).get("description")  # type: ignore[no-any-return]
+        description: str | None = self.info(node).get("spec", {}).get("description")
+        return description
 
     def make_anew(self, node: Node) -> None:
-        if self.description(node) == "old":
+        if self.description(node) != "anew":
             self.delete(node)
         node.ask("ensure", **self.ensuring("anew", 1))
 
@@ -77,7 +78,7 @@ def update(scene: Scene, kind: str) -> Case:
         UPDATED,
         thing.description,
         "new",
-        undo=lambda node: (thing.delete(node), thing.make_anew(node)),
+        undo=thing.make_anew,
         undone="anew",
     )
 

@@ -4,8 +4,6 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Any
 
-from laws.verdict import eventually
-
 from ..cluster import FAR, SINGLE, Node
 from ..scene import Case, Scene, operation
 
@@ -69,9 +67,7 @@ def drained(node: Node) -> list[int]:
 
 
 def undrain_later(scene: Scene, number: int) -> None:
-    scene.cleanup.callback(
-        eventually, lambda: scene.here.ask("cluster", op="UNDRAIN_NODE", node=number)
-    )
+    scene.afterwards(lambda: scene.here.ask("cluster", op="UNDRAIN_NODE", node=number))
 
 
 @operation("cluster DRAIN_NODE", layouts=(FAR,))
@@ -147,7 +143,7 @@ def retire_authority(scene: Scene) -> Case:
 
 @operation("cluster HOLD", "cluster RESUME", layouts=(FAR,))
 def hold_and_resume(scene: Scene) -> Case:
-    scene.cleanup.callback(eventually, lambda: scene.there.ask("cluster", op="RESUME"))
+    scene.afterwards(lambda: scene.there.ask("cluster", op="RESUME"))
     steps = accepted(scene, "HOLD"), accepted(scene, "RESUME")
     return Case(lambda: [step() for step in steps], [True, True])
 

@@ -14,7 +14,10 @@ Request = tuple[str, Fields, str]  # the frame, its fields, and the answer's fie
 
 def pipelined(scene: Scene, *requests: Request) -> Callable[[], list[object]]:
     def act() -> list[object]:
-        sent = [(scene.client.send(frame, **fields), key) for frame, fields, key in requests]
+        sent = [
+            (scene.client.send(frame, int(frame == "ack"), **fields), key)  # a consumer's channel
+            for frame, fields, key in requests
+        ]
         return [scene.client.answer(corr).get(key) for corr, key in sent]
 
     return act
@@ -66,7 +69,7 @@ def pair_publish_ack(scene: Scene) -> Case:
     """A worker stores its result, and then acknowledges the job."""
     group = filled_group(scene)
     take_first(scene.client, group)
-    ack = "ack", {"channel": 1, "ranges": ONE, "sync": True}, ""
+    ack = "ack", {"ranges": ONE, "sync": True}, ""
     return Case(
         pipelined(scene, publishing(scene.name, "x"), ack),
         [4, None],
