@@ -15,9 +15,11 @@
 #include "logd/stream/body.h"
 #include "logd/timers/timers.h"
 #include "logd/txn/txn.h"
+#include "logd/stream/repeats.h"
 
 static const struct logd_callbacks CALLBACKS = {
     .dispatch = logd_dispatch,
+    .answered = repeats_close,
     .became_ready = logd_became_ready,
     .adopt_cluster = logd_adopt_cluster,
     .expire_group = catalog_client_expire_group,

@@ -12,7 +12,7 @@
 #include "logd/cluster/removed.h"
 #include "logd/cluster/replicas.h"
 #include "logd/consumers/away.h"
-#include "logd/consumers/groups.h"
+#include "logd/consumers/body.h"
 #include "logd/handlers.h"
 #include "logd/ship/store.h"
 #include "logd/stream/read_index.h"
@@ -21,6 +21,7 @@
 #include "logd/stream/ends.h"
 #include "logd/stream/body.h"
 #include "logd/readers/readers.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/table.h"
 
 static void links_free_one(void *ud)
@@ -47,13 +48,32 @@ static void links_note(struct logd *self, const struct bus_link *link, struct st
 
 /* --- requests for a stream --- */
 
+/* Run the handler of a request for a stream that this node leads. */
+static void dispatch_led(struct logd *self, struct bus_link *link, struct bus_message *message,
+                         struct stream *stream)
+{
+    unsigned flags = handler_of(message->type)->flags;
+    struct request request = {self, link, message, .stream = stream, .groups = stream->groups};
+    request.is_repeat = (flags & RESUMES) != 0 && repeats_find(stream, message, &request.result);
+    if ((flags & CHANGES) == 0 || request.is_repeat || repeats_open(stream, message)) {
+        handler_run(request);
+    }
+}
+
 /* Handle requests that name a stream by its log group. */
 static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus_message *message)
 {
     unsigned flags = handler_of(message->type)->flags;
     struct stream *stream = streams_find(self, message->subject);
     bool is_publish = message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
+    struct span result;
     turn_job_set_stream(message->subject);
+    /* This comes first, because the change itself may have ended the stream. */
+    if (stream != NULL && (flags & (CHANGES | RESUMES)) == CHANGES &&
+        repeats_find(stream, message, &result)) {
+        answer_ok(self, message->ticket, message->type, result, NULL);
+        return;
+    }
     if ((stream == NULL || stream->follows) && removed_is_deleted(self, message->subject)) {
         *self->count.refused += is_publish;
         answer_status(self, message->ticket, ERR_STREAM_DELETED);
@@ -62,7 +82,8 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     if (stream != NULL && stream->follows && place_refuse(stream, message->ticket)) {
         return;
     }
-    if (stream != NULL && parking_hold(self->parking, link, message, stream)) {
+    if (stream != NULL &&
+        parking_hold(self->parking, link, message, stream, (flags & CHANGES) != 0)) {
         return;
     }
     if (stream != NULL && is_publish) {
@@ -112,7 +133,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
         }
         links_note(self, link, stream);
     }
-    handler_run((struct request){self, link, message, .stream = stream, .groups = stream->groups});
+    dispatch_led(self, link, message, stream);
 }
 
 /* --- messages of a consumer --- */
@@ -131,7 +152,12 @@ static void dispatch_member(struct logd *self, struct bus_link *link, struct bus
         }
         return;
     }
-    handler_of(message->type)->of_member(member, message);
+    const struct handler *handler = handler_of(message->type);
+    if (handler->of_member != NULL) {
+        handler->of_member(member, message);
+    } else {
+        dispatch_led(self, link, message, member->groups->stream);
+    }
 }
 
 void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message *message)
@@ -147,7 +173,7 @@ void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message 
         answer_status(self, message->ticket, ERR_UNKNOWN_FRAME);
     } else if (!is_known) {
         (*self->count.unknown_events)++;
-    } else if (handler->of_member != NULL) {
+    } else if (handler->of_member != NULL || (handler->flags & TO_MEMBER) != 0) {
         dispatch_member(self, link, message);
     } else if ((handler->flags & TO_LEADER) != 0) {
         dispatch_stream(self, link, message);

@@ -18,7 +18,10 @@ enum {
     WHILE_RESTORING = 1 << 5, /* the stream takes it while it is being restored */
     LENIENT = 1 << 6,         /* of a malformed meta, the view gets the fields before the fault */
     WHILE_DELETED = 1 << 7,   /* a deleted stream takes it, too */
+    CHANGES = 1 << 8,         /* it may have a deadline and a stamp (stream/repeats.h) */
+    RESUMES = 1 << 9,         /* ... and its handler also takes a repeat that has a result */
     REMOVES = 1 << 10,        /* it removes records: see stream_why_read_only */
+    TO_MEMBER = 1 << 11,      /* its subject is a consumer, and `handle` gets that stream */
 };
 
 struct handler {

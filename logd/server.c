@@ -45,6 +45,7 @@
 #include "logd/stream/ends.h"
 #include "logd/readers/readers.h"
 #include "logd/records/unpacked.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/rereader.h"
 #include "logd/recovery/release.h"
 #include "logd/recovery/seal.h"
@@ -762,6 +763,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->ids = ids_pool_new(self, options->ids_bytes);
     self->readers = readers_new(self);
     self->read_index = read_index_new(self);
+    self->repeats = repeats_new(self);
     self->read_rate = read_rate_new(self);
     self->selections = selections_new(self);
     self->tables = tables_new(self);

@@ -477,6 +477,10 @@ static enum publish_step append_retry_first(struct append *self, struct list *qu
     list_remove(&publish->link);
     self->waiting_count--;
     self->waiting_bytes -= bytes;
+    if (bus_deadline_has_passed(publish->deadline_ms)) {
+        publish_refuse(self, publish, &(struct answer_error){.error = ERR_EXPIRED});
+        return PUBLISH_GONE;
+    }
     enum publish_step step = publish_propose(self, publish);
     if (step != PUBLISH_GONE) {
         self->waiting_count++;
@@ -629,6 +633,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->from = link;
     publish->arrived_us = loop_now_us(logd->loop);
     publish->ticket = message->ticket;
+    publish->deadline_ms = message->deadline_ms;
     publish->stream = stream;
     publish->atomic = meta.ask.atomic;
     publish->is_large = meta.ask.large;

@@ -35,9 +35,10 @@ struct publish {
     uint64_t index;
     uint64_t base;
     uint64_t ts_us;
-    uint64_t arrived_us; /* monotonic */
-    uint32_t total;      /* number of records in the batch that was sent */
-    uint32_t count;      /* records in `batch`; once in flight: records stored */
+    uint64_t arrived_us;  /* monotonic */
+    uint64_t deadline_ms; /* as in struct bus_message */
+    uint32_t total;       /* number of records in the batch that was sent */
+    uint32_t count;       /* records in `batch`; once in flight: records stored */
     struct stream *stream;
     struct slice batch; /* once in flight: what was proposed */
     struct expect_view expect;

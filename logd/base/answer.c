@@ -5,27 +5,33 @@
 #include "common/wire/client.view.h"
 #include "logd/base/core.h"
 
+void answer_send(struct logd *logd, uint64_t ticket, const struct bus_outgoing *reply)
+{
+    logd->callbacks->answered(logd, ticket);
+    if (logd->bus != NULL) {
+        (void) bus_reply(logd->bus, ticket, reply); /* ERR_CLOSED: the sender is gone */
+    }
+}
+
 void answer_ok(struct logd *logd, uint64_t ticket, uint16_t type, struct span meta,
                const struct slice *body)
 {
-    if (logd->bus == NULL) {
-        return;
-    }
     struct bus_outgoing out = {.type = type, .meta = meta};
     if (body != NULL) {
         out.body = *body;
     }
-    (void) bus_reply(logd->bus, ticket, &out); /* ERR_CLOSED: the sender is gone */
+    answer_send(logd, ticket, &out);
 }
 
-/* Map an error to one that clients may see. */
+/* Map an error to one that frontd or its clients may see. */
 static int answer_public(int error)
 {
     const struct err_info *info = err_find(error);
     if (error == ERR_NO_MEMORY) {
         return ERR_OVERLOADED;
     }
-    if (info == NULL || info->class_ == ERR_CLASS_LOCAL) {
+    bool is_for_frontd = error == ERR_EXPIRED || error == ERR_SUPERSEDED;
+    if (info == NULL || (info->class_ == ERR_CLASS_LOCAL && !is_for_frontd)) {
         return ERR_INTERNAL;
     }
     return error;
@@ -67,12 +73,9 @@ int answer_pack_error(const struct answer_error *error, struct buf *meta)
 
 void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error *error)
 {
-    if (logd->bus == NULL) {
-        return;
-    }
     int status = answer_pack_error(error, &logd->scratch);
-    struct bus_outgoing out = {.status = status, .meta = buf_span(&logd->scratch)};
-    (void) bus_reply(logd->bus, ticket, &out); /* ERR_CLOSED: the sender is gone */
+    answer_send(logd, ticket,
+                &(struct bus_outgoing){.status = status, .meta = buf_span(&logd->scratch)});
 }
 
 void answer_release(struct logd *logd, uint64_t ticket)

@@ -7,10 +7,11 @@
 #include "common/base/payload.h"
 #include "common/base/uuid.h"
 
+struct bus_outgoing;
 struct logd;
 
 struct answer_error {
-    int error;          /* errors of class LOCAL are sent as INTERNAL */
+    int error;          /* most errors of class LOCAL are sent as INTERNAL */
     const char *detail; /* NULL: none */
     uint64_t next_offset;
     uint64_t first_offset;
@@ -28,6 +29,7 @@ struct answer_error {
     uint32_t output; /* 1 + the number of a transaction's output; 0: none */
 };
 
+void answer_send(struct logd *logd, uint64_t ticket, const struct bus_outgoing *reply);
 /* Send a successful reply. `body` may be NULL; the function takes its own reference. */
 void answer_ok(struct logd *logd, uint64_t ticket, uint16_t type, struct span meta,
                const struct slice *body);

@@ -131,6 +131,7 @@ struct catalog_progress {
 /* What modules call in the daemon above them. callbacks.c names the functions. */
 struct logd_callbacks {
     void (*dispatch)(struct logd *self, struct bus_link *link, struct bus_message *message);
+    void (*answered)(struct logd *self, uint64_t ticket);
     void (*became_ready)(struct logd *self);
     int (*adopt_cluster)(struct logd *self, const struct uuid *cluster);
     bool (*expire_group)(struct logd *self, struct stream *stream, uint64_t group_id,
@@ -194,6 +195,7 @@ struct logd {
     struct readers *readers;
     struct list end_watchers; /* see stream/ends.h */
     struct read_index *read_index;
+    struct repeats *repeats;
     struct summaries_pool *summaries;
     struct selections *selections;
     struct tables *tables;

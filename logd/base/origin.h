@@ -1,5 +1,5 @@
-/* origin: who published a batch. In streams with several replicas, an entry begins with its origin,
- * so that later leaders recognise a publish that is sent again. */
+/* origin: who published a batch. An entry begins with its origin, so that a later leader or a
+ * restarted logd recognises a publish that is sent again. */
 #ifndef LOGD_BASE_ORIGIN_H
 #define LOGD_BASE_ORIGIN_H
 

@@ -12,6 +12,9 @@ struct request {
     const void *fields; /* the decoded meta: a view, or a struct of protobuf-c */
     struct stream *stream;
     struct groups *groups; /* of the stream */
+    /* The log has this result of an earlier attempt. Only for a row with RESUMES. */
+    bool is_repeat;
+    struct span result;
 };
 
 #endif

@@ -23,6 +23,7 @@ struct parked {
     struct bus_message message; /* meta and body are owned */
     uint64_t revision;
     uint64_t deadline_ms;
+    bool is_change;
 };
 
 struct parking {
@@ -95,8 +96,14 @@ static bool is_behind_after_stall(const struct parking *self)
 }
 
 /* Must the request wait, although its stream is known? Those that only ask for numbers need not. */
-static bool must_hold(const struct stream *stream, const struct bus_message *message)
+static bool must_hold(const struct stream *stream, const struct bus_message *message,
+                      bool is_change)
 {
+    /* While the replica hands over or gets its second member, its log takes no entries. */
+    if (is_change && stream->replica != NULL && stream_leads(stream) && !stream->logd->draining &&
+        (replica_is_transferring(stream->replica) || !replica_leads(stream->replica))) {
+        return true;
+    }
     if (catalog_client_is_creating(stream->logd->catalog, stream->log_group)) {
         return !stream->logd->draining;
     }
@@ -122,9 +129,13 @@ static struct answer_error late_error(const struct parking *self, const struct p
     const struct stream *stream = streams_find(self->logd, parked->message.subject);
     if (stream == NULL) {
         return (struct answer_error){
-            .error = parked->revision != 0 ? ERR_NO_QUORUM : ERR_NOT_FOUND,
+            .error = ERR_NO_QUORUM,
             .detail = "logd has not received this stream from the catalogue yet",
         };
+    }
+    if (!must_hold(stream, &parked->message, false)) { /* a hand-over takes long */
+        return (struct answer_error){.error = ERR_OVERLOADED,
+                                     .detail = "the stream is getting another leader"};
     }
     return (struct answer_error){
         .error = may_be_stored(stream, &parked->message) ? ERR_TIMEOUT : ERR_NO_QUORUM,
@@ -175,7 +186,7 @@ struct parking *parking_new(struct logd *logd)
 }
 
 static void parking_add(struct parking *self, struct bus_link *link, struct bus_message *message,
-                        uint64_t revision)
+                        uint64_t revision, bool is_change)
 {
     struct logd *logd = self->logd;
     struct parked *parked = MEM_NEW(struct parked);
@@ -185,6 +196,7 @@ static void parking_add(struct parking *self, struct bus_link *link, struct bus_
         span_make(mem_copy(message->meta.data, message->meta.size), message->meta.size);
     parked->message.body = slice_ref(&message->body);
     parked->revision = revision;
+    parked->is_change = is_change;
     parked->deadline_ms = loop_now_ms(logd->loop) + logd->options.park_ms;
     bus_message_hold(message);
     list_push_back(&self->parked, &parked->link);
@@ -196,16 +208,16 @@ static void parking_add(struct parking *self, struct bus_link *link, struct bus_
 }
 
 bool parking_hold(struct parking *self, struct bus_link *link, struct bus_message *message,
-                  const struct stream *stream)
+                  const struct stream *stream, bool is_change)
 {
     stall_watch_check(&self->stalls);
     if (self->wary_rounds != 0) {
         self->awaited = max_u64(self->awaited, parking_revision_of(message));
     }
-    if (!must_hold(stream, message)) {
+    if (!must_hold(stream, message, is_change)) {
         return false;
     }
-    parking_add(self, link, message, 0); /* the sender's credit limits their number */
+    parking_add(self, link, message, 0, is_change); /* the sender's credit limits their number */
     return true;
 }
 
@@ -225,7 +237,7 @@ int parking_take(struct parking *self, struct bus_link *link, struct bus_message
         (*logd->count.overloaded)++;
         return ERR_OVERLOADED;
     }
-    parking_add(self, link, message, revision);
+    parking_add(self, link, message, revision, false);
     return 0;
 }
 
@@ -236,13 +248,17 @@ void parking_wake(struct parking *self)
     LIST_EACH (struct parked, parked, &self->parked, link) {
         bool seen = parked->revision != 0 && parked->revision <= revision;
         const struct stream *stream = streams_find(logd, parked->message.subject);
-        if (stream != NULL ? must_hold(stream, &parked->message) : !seen) {
+        if (stream != NULL ? must_hold(stream, &parked->message, parked->is_change) : !seen) {
             continue;
         }
         list_remove(&parked->link);
         struct bus_message message = parked->message;
         message.held = false; /* set again if the handler keeps the message */
-        logd->callbacks->dispatch(logd, parked->bus_link, &message);
+        if (bus_deadline_has_passed(message.deadline_ms)) {
+            answer_status(logd, message.ticket, ERR_EXPIRED);
+        } else {
+            logd->callbacks->dispatch(logd, parked->bus_link, &message);
+        }
         if (!message.held) {
             answer_release(logd, message.ticket);
         }

@@ -3,7 +3,8 @@
  * time.
  *
  * A change is answered without a logd that stands still. So shortly after a stall, a request also
- * waits if its sender has a newer catalogue. A queue lets requests wait, too (queue_holds). */
+ * waits if its sender has a newer catalogue. A queue lets requests wait, too (queue_holds). Changes
+ * wait during a hand-over, so that they are either carried out or refused with NOT_LEADER. */
 #ifndef LOGD_CATALOG_PARKING_H
 #define LOGD_CATALOG_PARKING_H
 
@@ -28,7 +29,7 @@ int parking_take(struct parking *self, struct bus_link *link, struct bus_message
  * dispatched again when the catalogue is updated, or another replica leads. Returns false if the
  * request need not wait. */
 bool parking_hold(struct parking *self, struct bus_link *link, struct bus_message *message,
-                  const struct stream *stream);
+                  const struct stream *stream, bool is_change);
 /* Streams were added, or a new revision was seen: dispatch requests that waited for it. */
 void parking_wake(struct parking *self);
 /* Answer all waiting requests with this error. */

@@ -9,6 +9,7 @@
 #include "logd/group/counts.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/removal.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/table.h"
 
 /* Let the request wait for the entry `index`. */
@@ -217,7 +218,7 @@ static int group_propose(struct groups *self, const struct wish *wish, uint64_t 
     finished_before_change(self);
     buf_reset(meta);
     VIEW_WRITE(meta, entry_group, WITH(group_id, wish->ask.group_id), WITH(name, wish->ask.group),
-               WITH(floor, floor), WITH(spec, wish->ask.spec));
+               WITH(floor, floor), WITH(spec, wish->ask.spec), .change = wish->change);
     group_bypassed_append(meta, ENTRY_GROUP__BYPASSED,
                           bypassed_after_move(self, NULL, wish->control, floor));
     return stream_propose_control(self->stream, LOG_KIND_GROUP, buf_span(meta), ret_index);
@@ -376,6 +377,7 @@ static void attach_remove_earlier(struct groups *self, struct bus_link *link, ui
 
 void groups_handle_attach(const struct request *request)
 {
+    LOCAL_BUF(change);
     struct groups *self = request->groups;
     const struct log_attach_view *ask = request->fields;
     struct wish wish = {.ask = *ask,
@@ -406,6 +408,10 @@ void groups_handle_attach(const struct request *request)
         (void) groups_configure(self, ask->group_id, ask->group, ask->spec, ask->revision);
         is_newer = false;
     }
+    if (is_newer && hosted == NULL && !groups_is_opening(self, ask->group_id)) {
+        wish.change =
+            repeats_describe(self->stream, request->message->ticket, span_of(""), &change);
+    }
     if (is_newer) {
         error = attach_prepare(self, &wish, hosted, &index, &created);
     }
@@ -415,7 +421,7 @@ void groups_handle_attach(const struct request *request)
     }
     struct attach *attach = attach_new(self, request->message, &wish, index);
     attach->link = request->link;
-    attach->created = created;
+    attach->created = created || request->is_repeat;
     if (!is_newer) {
         attach_join(self, attach, hosted);
         attach_destroy(self, &attach);

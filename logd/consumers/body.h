@@ -143,6 +143,7 @@ struct sync_ack {
     uint16_t type;
     uint64_t index; /* 0: not proposed yet */
     struct buf reply;
+    struct buf change; /* a StampedChange that is not proposed yet; else empty */
     struct slice page; /* only for a Read */
 };
 
@@ -436,6 +437,7 @@ struct wish {
     struct log_attach_view ask;
     struct start start; /* where the group begins; START_DEFAULT: as in its `spec` */
     bool finishes_work; /* so a closed group takes it */
+    struct span change; /* the StampedChange for the entry that creates the group */
     const struct group_control_view *control; /* the request that has chosen `start`, or NULL */
 };
 /* Create the group, then carry out the LogGroupControl. If it returns 0, an answer will follow. */
@@ -457,7 +459,8 @@ void groups_attach_applied(struct groups *self, uint64_t group_id, struct hosted
 void attach_destroy(struct groups *self, struct attach **attach);
 
 /* In flush.c: send `reply` as soon as everything accepted so far is applied, which may be now.
- * Takes the content of `reply`. */
+ * The entry with the changes also gets the result of a stamped request. Takes the content of
+ * `reply`. */
 void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struct buf *reply);
 /* The same for a Read, after a group has changed. It gets its page even if the log fails. */
 void groups_sync_page(struct groups *self, uint64_t ticket, struct span meta,

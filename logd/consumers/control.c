@@ -9,6 +9,7 @@
 #include "logd/consumers/fetches.h"
 #include "logd/consumers/push_report.h"
 #include "logd/stream/producer_txns.h"
+#include "logd/stream/repeats.h"
 
 /* A GroupControl, with what its nested messages mean. */
 struct control {
@@ -243,6 +244,18 @@ static bool is_for_queue(const struct control *control)
            control->ask.op == RAILGUN__GROUP_CONTROL__OP__DISCARD;
 }
 
+/* Check the request's deadline. An operator's request must also not undo a later one. */
+static int control_check_time(struct groups *self, const struct control *control, uint64_t group_id,
+                              uint64_t ticket)
+{
+    bool is_by_operator = control->ask.op == RAILGUN__GROUP_CONTROL__OP__PAUSE ||
+                          control->ask.op == RAILGUN__GROUP_CONTROL__OP__RESUME ||
+                          control->ask.op == RAILGUN__GROUP_CONTROL__OP__SEEK ||
+                          is_for_queue(control);
+    return repeats_check(self->stream, ticket,
+                         is_by_operator && group_id != 0 ? OBJECT_GROUPS + group_id : OBJECT_NONE);
+}
+
 static void control_answer(struct groups *self, struct hosted *hosted,
                            const struct control *control, uint64_t ticket, uint16_t type)
 {
@@ -267,6 +280,9 @@ static void control_answer(struct groups *self, struct hosted *hosted,
                WITH(changed, changed));
     if (control->ask.op == RAILGUN__GROUP_CONTROL__OP__REPORT) {
         pb_append_bytes(&reply, GROUP_CONTROL_OK__REPORT, push_report_of(hosted->group));
+        if (!changed) { /* pushd asks often, and a report may be taken twice */
+            repeats_close(stream_logd(self->stream), ticket);
+        }
     }
     groups_sync_wait(self, ticket, type, &reply);
 }
@@ -308,6 +324,8 @@ void groups_control_opened(struct groups *self, struct hosted *hosted, uint64_t 
     int error = control_read(log_group_control_view(meta).control, &control);
     if (error == 0 && self->sync_count >= GROUPS_SYNCS_MAX) {
         error = ERR_OVERLOADED;
+    } else if (error == 0) {
+        error = control_check_time(self, &control, group_replicated(hosted->group)->id, ticket);
     }
     if (error != 0) {
         groups_refuse(self, ticket, error, NULL);
@@ -338,6 +356,8 @@ void groups_handle_control(const struct request *request)
         detail = control_problem(&control);
     }
     if (error == 0) {
+        detail = NULL;
+        error = control_check_time(self, &control, outer->group_id, message->ticket);
         hosted = outer->group_id != 0 ? groups_find(self, outer->group_id)
                                       : memory_groups_find(self, control.ask.group);
     }

@@ -6,6 +6,7 @@
 #include "logd/consumers/remote.h"
 #include "logd/group/keys.h"
 #include "logd/stream/body.h"
+#include "logd/stream/repeats.h"
 
 enum { LIST_DEFAULT = 1000, LIST_MAX = 4000, RANGES_MAX = 65536 };
 
@@ -277,6 +278,9 @@ static void handle(struct groups *self, const struct dead_request *request)
     } else if (error == 0 && self->sync_count >= GROUPS_SYNCS_MAX) {
         error = ERR_OVERLOADED;
         detail = "too many requests wait";
+    } else if (error == 0 && is_change) {
+        error = repeats_check(self->stream, request->ticket, OBJECT_GROUPS + request->group_id);
+        detail = NULL;
     }
     if (error != 0) {
         groups_refuse(self, request->ticket, error, detail);

@@ -7,6 +7,7 @@
 #include "logd/base/kinds.h"
 #include "logd/stream/keep.h"
 #include "logd/stream/read_index.h"
+#include "logd/stream/repeats.h"
 
 /* --- sync acknowledgements --- */
 
@@ -26,6 +27,7 @@ static void sync_answer(struct groups *self, struct sync_ack *sync, int error)
     }
     list_remove(&sync->node);
     buf_release(&sync->reply);
+    buf_release(&sync->change);
     mem_free(sync);
     self->sync_count--;
 }
@@ -39,7 +41,10 @@ void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struc
     *reply = (struct buf){0};
     list_push_back(&self->syncs, &sync->node);
     self->sync_count++;
-    if (!list_is_empty(&self->changed)) {
+    if (repeats_describe(self->stream, ticket, buf_span(&sync->reply), &sync->change).size != 0) {
+        self->flush_now = true;
+        logd_mark_dirty(stream_logd(self->stream), self->stream);
+    } else if (!list_is_empty(&self->changed)) {
         self->flush_now = true;
     } else if (self->acks_proposed > self->acks_applied) {
         sync->index = self->acks_proposed;
@@ -94,16 +99,53 @@ static void syncs_assign(struct groups *self, uint64_t index, int error)
     }
 }
 
+/* Does a request wait whose result is not proposed yet? */
+static bool syncs_have_changes(const struct groups *self)
+{
+    for (struct list *node = self->syncs.previous; node != &self->syncs; node = node->previous) {
+        const struct sync_ack *sync = LIST_ENTRY(node, struct sync_ack, node);
+        if (sync->change.size != 0 || sync->index != 0) {
+            return sync->change.size != 0;
+        }
+    }
+    return false;
+}
+
+/* Append such results, about GROUPS_ENTRY_BYTES at most. Returns their number. */
+static size_t syncs_append_changes(const struct groups *self, struct buf *entry)
+{
+    size_t size_max = entry->size + GROUPS_ENTRY_BYTES;
+    size_t count = 0;
+    LIST_EACH (const struct sync_ack, sync, &self->syncs, node) {
+        if (sync->change.size != 0 && entry->size < size_max) {
+            pb_append_bytes(entry, ENTRY_ACKS__CHANGES, buf_span(&sync->change));
+            count++;
+        }
+    }
+    return count;
+}
+
+static void syncs_changes_proposed(struct groups *self, size_t count)
+{
+    for (struct list *node = self->syncs.next; count != 0; node = node->next) {
+        struct sync_ack *sync = LIST_ENTRY(node, struct sync_ack, node);
+        count -= sync->change.size != 0;
+        buf_release(&sync->change);
+    }
+}
+
 /* --- proposing --- */
 
 /* Build the next entry from as many groups as fit. For each group, hosted->changes then tells what
- * the entry contains. */
-static void acks_build(struct groups *self, struct buf *entry)
+ * the entry contains. Returns true if the entry has all changes. */
+static bool acks_build(struct groups *self, struct buf *entry)
 {
+    bool has_all = true;
     buf_reset(entry);
     LIST_EACH (struct hosted, hosted, &self->changed, changed) {
         hosted->changes = (struct group_changes){.is_empty = true};
         if (entry->size >= GROUPS_ENTRY_BYTES) {
+            has_all = false;
             continue;
         }
         buf_reset(&self->part);
@@ -112,7 +154,9 @@ static void acks_build(struct groups *self, struct buf *entry)
         if (!hosted->changes.is_empty) {
             pb_append_bytes(entry, ENTRY_ACKS__GROUPS, buf_span(&self->part));
         }
+        has_all = has_all && hosted->changes.is_all;
     }
+    return has_all;
 }
 
 static void acks_proposed(struct groups *self)
@@ -146,9 +190,11 @@ static int acks_propose(struct groups *self)
     if (marks_error != 0) {
         return marks_error;
     }
-    while (!list_is_empty(&self->changed)) {
+    while (!list_is_empty(&self->changed) || syncs_have_changes(self)) {
         uint64_t index;
-        acks_build(self, &self->meta);
+        /* A result must not be committed without the changes that it reports. */
+        bool is_last = acks_build(self, &self->meta) && syncs_have_changes(self);
+        size_t results = is_last ? syncs_append_changes(self, &self->meta) : 0;
         if (self->meta.size > 0) {
             int error =
                 stream_propose_control(self->stream, LOG_KIND_ACKS, buf_span(&self->meta), &index);
@@ -158,6 +204,7 @@ static int acks_propose(struct groups *self)
             self->acks_proposed = index;
         }
         acks_proposed(self);
+        syncs_changes_proposed(self, results);
     }
     syncs_assign(self, self->acks_proposed, 0);
     return 0;
@@ -224,7 +271,7 @@ int groups_propose_changes(struct groups *self)
 static uint64_t acks_flush(struct groups *self, uint64_t now_ms)
 {
     changes_prune(self);
-    if (list_is_empty(&self->changed)) {
+    if (list_is_empty(&self->changed) && !syncs_have_changes(self)) {
         self->flush_at_ms = 0;
         self->flush_now = false;
         /* the changes of these acks are already proposed or were dropped */

@@ -10,6 +10,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/group_index.h"
 #include "logd/stream/lead.h"
+#include "logd/stream/repeats.h"
 
 static const struct groups_counters *counters_of(struct logd *logd)
 {
@@ -176,6 +177,7 @@ void groups_destroy(struct groups **self)
     }
     LIST_EACH (struct sync_ack, sync, &groups->syncs, node) {
         buf_release(&sync->reply);
+        buf_release(&sync->change);
         slice_release(&sync->page);
         mem_free(sync);
     }
@@ -640,6 +642,7 @@ void groups_link_down(struct groups *self, struct bus_link *link)
     }
     LIST_EACH (struct attach, attach, &self->attaches, node) {
         if (attach->link == link) {
+            repeats_close(stream_logd(self->stream), attach->ticket);
             attach_destroy(self, &attach);
         }
     }

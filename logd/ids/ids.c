@@ -114,7 +114,6 @@ struct ids *ids_new(struct ids_pool *pool, const struct ids_stream *of)
     self->hot = ids_hot_new();
     list_init(&self->pool_link);
     list_init(&self->files_link);
-    list_init(&self->asks.all);
     list_init(&self->runs);
     self->settled_end = ids_hot_end(self->hot);
     list_push_back(&pool->members, &self->pool_link);
@@ -128,7 +127,6 @@ void ids_destroy(struct ids **self)
     if (ids == NULL) {
         return;
     }
-    waits_refuse(&ids->asks, ids->pool->logd, 0, ERR_STREAM_DELETED);
     ids_spill_cancel(ids);
     ids_files_forget(ids);
     ids_cold_release(ids);

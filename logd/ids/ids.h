@@ -118,8 +118,9 @@ void ids_take_back(struct ids *self, struct span batch, uint32_t count, uint64_t
 /* Add the IDs of a batch's records from offset `from` on: during recovery, and for batches that
  * another replica proposed. */
 void ids_replay(struct ids *self, const struct journal_entry *entry, uint64_t from);
-/* Apply an EntryIds, also during recovery. Returns 0 or ERR_BAD_FORMAT. */
-int ids_apply(struct ids *self, const struct journal_entry *entry);
+/* Apply an EntryIds. If it forgets IDs on request, append a DedupOk to `reply`. Returns 0 or
+ * ERR_BAD_FORMAT. */
+int ids_apply(struct ids *self, const struct journal_entry *entry, struct buf *reply);
 /* Apply an EntryIds only to the IDs in the database. Recovery needs this while it replays control
  * entries, before ids_recover loads the IDs in memory. */
 void ids_apply_cold(struct ids *self, const struct journal_entry *entry);
@@ -152,14 +153,5 @@ uint64_t ids_keep_target(const struct ids *self);
 
 /* Append the fields of a DedupOk (client.proto). */
 void ids_append_numbers(struct ids *self, struct buf *meta);
-/* Answer this request with the numbers of ids_append_numbers when the entry with this index is
- * applied. */
-void ids_wait(struct ids *self, uint64_t ticket, uint64_t index);
-/* May one more request wait? */
-bool ids_can_wait(const struct ids *self);
-/* The entry with this index was applied: answer the requests that wait for it. */
-void ids_applied(struct ids *self, uint64_t index);
-/* The entries from this index on will never be applied: refuse the requests that wait for them. */
-void ids_cut(struct ids *self, uint64_t from);
 
 #endif

@@ -2,6 +2,7 @@
  * journal after a restart. Reads records only as far back as the window reaches. */
 
 #include "common/base/bytes.h"
+#include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/records/cold.h"
@@ -154,10 +155,28 @@ static int ids_change(struct ids *self, const struct journal_entry *entry)
     return error;
 }
 
-int ids_apply(struct ids *self, const struct journal_entry *entry)
+void ids_append_numbers(struct ids *self, struct buf *meta)
+{
+    struct ids_entry oldest;
+    VIEW_WRITE(meta, dedup_ok, WITH(ids, ids_count(self)), WITH(hot, ids_hot_count(self->hot)),
+               WITH(cold, ids_count(self) - ids_hot_count(self->hot)),
+               WITH(memory_bytes, ids_memory(self)));
+    if (ids_oldest(self, &oldest)) {
+        pb_append_fixed64(meta, DEDUP_OK__OLDEST_US, oldest.ts_us);
+    }
+    pb_append_varint(meta, DEDUP_OK__SHRUNK, self->shrunk);
+}
+
+int ids_apply(struct ids *self, const struct journal_entry *entry, struct buf *reply)
 {
     note_forgotten(self, entry);
-    return ids_change(self, entry);
+    int error = ids_change(self, entry);
+    struct entry_ids_view view = entry_ids_view(entry->payload.bytes);
+    if (view.all || view.forget.count != 0) {
+        ids_append_numbers(self, reply);
+        pb_append_varint(reply, DEDUP_OK__FORGOTTEN, self->forgotten);
+    }
+    return error;
 }
 
 void ids_apply_cold(struct ids *self, const struct journal_entry *entry)

@@ -3,7 +3,6 @@
 #define LOGD_IDS_PRIVATE_H
 
 #include "common/base/list.h"
-#include "logd/base/waits.h"
 #include "logd/ids/ids.h"
 
 struct bdb;
@@ -64,7 +63,6 @@ struct ids {
     uint64_t full_told_ms;
     uint64_t forgotten;        /* IDs forgotten by the last applied entry */
     uint64_t cold_forgotten;   /* IDs removed from runs by request, since the start */
-    struct waits asks;         /* requests that wait for a log entry */
     struct buf forgotten_rows; /* as CopiedIds.forgotten, oldest first */
     bool has_salt;             /* it has got IDs from a mirror */
     struct uuid salt;

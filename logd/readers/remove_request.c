@@ -7,6 +7,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
 #include "logd/readers/search.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/table.h"
 #include "logd/stream/trim.h"
 
@@ -23,6 +24,7 @@ enum {
 struct remove_request {
     struct list node;
     uint64_t ticket;
+    uint64_t object; /* see repeats.h */
     uint64_t index;
     uint64_t until_ms;
     uint64_t after; /* it waits for the records below this offset */
@@ -139,6 +141,16 @@ static int find(struct remove_request *self, struct stream *stream, struct answe
 
 /* --- proposing --- */
 
+/* Append RemoveOk.resume, unless the request is complete. */
+static void append_resume(const struct remove_request *self, struct buf *reply)
+{
+    uint8_t resume[RESUME_SIZE];
+    bytes_put_u64(resume, self->at);
+    bytes_put_u64(resume + 8, self->end);
+    bytes_put_u64(resume + 16, self->keep);
+    VIEW_WRITE(reply, remove_ok, .resume = span_make(resume, self->is_complete ? 0 : RESUME_SIZE));
+}
+
 static int propose(struct remove_request *self, struct stream *stream, struct answer_error *refusal)
 {
     bool is_by_key = search_is_set(&self->search);
@@ -156,14 +168,20 @@ static int propose(struct remove_request *self, struct stream *stream, struct an
     }
     int error = is_by_key ? find(self, stream, refusal) : 0;
     error = error == 0 ? table_prepare_removal(stream, is_by_key) : error;
+    error = error == 0 ? repeats_check(stream, self->ticket, self->object) : error;
     if (error != 0) {
         return error;
     }
+    LOCAL_BUF(reply);
+    LOCAL_BUF(change);
+    append_resume(self, &reply);
     /* Even an entry without offsets proves that this replica still leads. */
     LOCAL_BUF(offsets);
     offset_set_write(&self->found, 0, UINT64_MAX, SIZE_MAX, &offsets);
-    return removal_propose(stream, (struct entry_remove_view){.offsets = buf_span(&offsets)},
-                           &self->index);
+    struct entry_remove_view entry = {
+        .offsets = buf_span(&offsets),
+        .change = repeats_describe(stream, self->ticket, buf_span(&reply), &change)};
+    return removal_propose(stream, entry, &self->index);
 }
 
 void remove_requests_turn(struct stream *stream)
@@ -236,6 +254,9 @@ void remove_request_handle(const struct request *request)
     struct remove_request *self = MEM_NEW(struct remove_request);
     struct range beyond;
     self->ticket = request->message->ticket;
+    self->object = ask->ranges.count != 0 || ask->has_before
+                       ? OBJECT_NONE
+                       : repeats_key_object(ask->key.size != 0 ? ask->key : ask->filter);
     self->index = REMOVE_NOT_PROPOSED;
     self->after = stream->next_proposed;
     self->until_ms = loop_now_ms(stream->logd->loop) + WAIT_MS;
@@ -274,12 +295,8 @@ void remove_requests_applied(struct stream *stream, uint64_t index, uint64_t cou
         return;
     }
     LOCAL_BUF(meta);
-    uint8_t resume[RESUME_SIZE];
-    bytes_put_u64(resume, self->at);
-    bytes_put_u64(resume + 8, self->end);
-    bytes_put_u64(resume + 16, self->keep);
-    VIEW_WRITE(&meta, remove_ok, WITH(removed, count),
-               .resume = span_make(resume, self->is_complete ? 0 : RESUME_SIZE));
+    VIEW_WRITE(&meta, remove_ok, WITH(removed, count));
+    append_resume(self, &meta);
     answer_ok(stream->logd, self->ticket, RAILGUN__BUS_TYPE__BUS_LOG_REMOVE, buf_span(&meta), NULL);
     if (count != 0) {
         note_event(self, stream, count);

@@ -16,6 +16,7 @@
 #include "logd/ids/import.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/peaks.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/rereader.h"
 #include "logd/recovery/db_writer.h"
 #include "logd/recovery/release.h"
@@ -198,7 +199,8 @@ static int database_decode_mark(struct stream *stream, struct span value)
 /* Read the parts of a StreamState that other modules own. Returns false if a part is damaged. */
 static bool decode_parts(struct stream *stream, struct stream_state_view *state, struct span value)
 {
-    if (outbox_read(&stream->outbox, value) != 0 || received_read(&stream->received, value) != 0) {
+    if (outbox_read(&stream->outbox, value) != 0 || received_read(&stream->received, value) != 0 ||
+        repeats_load(stream, value) != 0) {
         return false;
     }
     for (struct span item; view_next_bytes(&state->clock, &item);) {
@@ -447,6 +449,7 @@ static int database_save_stream(struct database *self, struct stream *stream, ui
     db_writer_reuse(self->writer, value);
     database_encode_stream(stream, value);
     outbox_write(&stream->outbox, true, value);
+    repeats_save(stream, value);
     peaks_write(stream, value);
     size_save(stream, value);
     groups_save_idle(stream->groups, value);

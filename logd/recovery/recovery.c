@@ -313,14 +313,14 @@ struct replay {
     int error;
 };
 
-/* The replay goes on with the entries from `first` to `last`. */
-static void replay_reach(struct replay *self, uint64_t first, uint64_t last)
+/* The replay goes on with this entry. */
+static void replay_reach(struct replay *self, uint64_t index)
 {
-    if (first > self->next && self->stream->groups != NULL) {
+    if (index > self->next && self->stream->groups != NULL) {
         groups_miss_entry(self->stream->groups);
         self->has_missed = true;
     }
-    self->next = max_u64(self->next, last + 1);
+    self->next = max_u64(self->next, index + 1);
 }
 
 static int replay_visit(void *ud, const struct journal_entry *entry, uint64_t position,
@@ -332,7 +332,7 @@ static int replay_visit(void *ud, const struct journal_entry *entry, uint64_t po
     if (entry->type != JOURNAL_ENTRY || entry->index <= stream->applied_index) {
         return 0;
     }
-    replay_reach(self, entry->index, entry->index);
+    replay_reach(self, entry->index);
     if (entry->count != 0) {
         stream->last_ts_us = entry->ts_us;
         stream_apply_origin(stream, entry);
@@ -377,10 +377,9 @@ static bool recovery_lacks_beginning(const struct stream *stream, uint64_t last_
             stream->extents.items[0].first_index > stream->applied_saved + 1);
 }
 
-/* Apply the journal's entries after stream->applied_index. Batches are read, too, if they may have
- * origins. */
-static int recovery_replay(struct stream *stream, bool is_member, uint64_t last_index,
-                           bool *ret_damaged)
+/* Apply the journal's entries after stream->applied_index. Batches are read, too, for their
+ * origins: a publish may be repeated after the restart. */
+static int recovery_replay(struct stream *stream, uint64_t last_index, bool *ret_damaged)
 {
     struct replay replay = {.stream = stream, .next = stream->applied_index + 1};
     *ret_damaged = false;
@@ -388,12 +387,6 @@ static int recovery_replay(struct stream *stream, bool is_member, uint64_t last_
     while (i < stream->extents.count && replay.error == 0) {
         /* a copy, because deleting the stream releases the extents */
         struct extent extent = stream->extents.items[i++];
-        bool may_lack_open = replay.has_missed || extent.first_index > replay.next;
-        if (!extent.has_control && !is_member && stream->origins == NULL && !may_lack_open) {
-            replay_reach(&replay, extent.first_index, extent.last_index);
-            stream->last_ts_us = extent.records != 0 ? extent.last_ts_us : stream->last_ts_us;
-            continue;
-        }
         bool damaged = false;
         int error = cold_walk(stream->logd->journal, &extent, replay_visit, &replay, &damaged);
         if (error != 0) {
@@ -471,7 +464,7 @@ static int recovery_apply(struct stream *stream, bool is_member, uint64_t snapsh
     recovery_take_time(stream); /* a snapshot has an earlier one */
     bool lacks_beginning = is_member && !found && recovery_lacks_beginning(stream, last_index);
     *ret_applied = (struct applied){.known = stream->applied_index, .has_snapshot = found};
-    error = error == 0 ? recovery_replay(stream, is_member, last_index, &is_damaged) : error;
+    error = error == 0 ? recovery_replay(stream, last_index, &is_damaged) : error;
     ret_applied->is_damaged = is_damaged || lacks_beginning;
     if (!is_member) {
         recovery_add_chunks(stream);

@@ -8,6 +8,7 @@
 #include "logd/recovery/database.h"
 #include "logd/stream/body.h"
 #include "logd/stream/peaks.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/snapshot_part.h"
 
 enum {
@@ -45,6 +46,8 @@ static void make(struct snapshot *self, struct stream *stream, bool is_for_store
     outbox_write(&stream->outbox, !is_for_store || snapshot_stores_outputs(stream), &self->content);
     if (is_for_store) {
         keep_save(stream, &self->content);
+    } else {
+        repeats_save(stream, &self->content);
     }
     peaks_write(stream, &self->content);
     size_save(stream, &self->content);

@@ -146,8 +146,8 @@ struct stream {
     uint64_t state_wanted;   /* another replica needs a snapshot with the entries up to this one */
     struct retained *retained; /* the stream's limits (retention.c); NULL: none */
     uint64_t trim_index;       /* of the last trim that this leader has proposed */
-    struct waits purges;       /* requests in flight, oldest first */
-    struct waits restores;     /* the same */
+    struct waits waits;        /* requests whose TRIM or IDS entry is in flight, oldest first */
+    struct waits restores;     /* the same for restores and copies */
     struct list removes;       /* see remove_request.h */
 
     struct copy copy;

@@ -40,7 +40,7 @@ static void stream_delete(struct stream *self)
     struct logd *logd = self->logd;
     stream_mark_deleted(self);
     STREAM_TELL(self->logd, release, self, ERR_STREAM_DELETED);
-    waits_refuse(&self->purges, self->logd, 0, ERR_STREAM_DELETED);
+    waits_refuse(&self->waits, self->logd, 0, ERR_STREAM_DELETED);
     waits_refuse(&self->restores, self->logd, 0, ERR_STREAM_DELETED);
     retention_forget(logd->retention, self);
     self->logd->listeners->groups_cancel(self->groups, ERR_STREAM_DELETED);

@@ -5,8 +5,9 @@
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
+#include "logd/stream/repeats.h"
 
-enum { ID_BYTES_MAX = 128 };
+enum { ID_BYTES_MAX = 128, WAITS_MAX = 1024 };
 
 static const char *dedup_problem(const struct dedup_view *dedup)
 {
@@ -76,6 +77,16 @@ static void dedup_show(struct stream *stream, struct bus_message *message,
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_DEDUP, buf_span(meta), NULL);
 }
 
+/* Append the reply for a replica that meets the entry during recovery, where no IDs are counted. */
+static void dedup_foresee(struct ids *ids, const struct dedup_view *dedup, struct buf *reply)
+{
+    struct ids_entry entry;
+    struct ids_key key = ids_key_make(ids_salt(ids), dedup->id);
+    uint64_t forgotten = dedup->has_id ? ids_find(ids, &key, &entry) == 1 : ids_count(ids);
+    VIEW_WRITE(reply, dedup_ok, WITH(forgotten, forgotten),
+               WITH(ids, ids_count(ids) - min_u64(forgotten, ids_count(ids))));
+}
+
 static int dedup_forget(struct stream *stream, struct bus_message *message,
                         const struct dedup_view *dedup)
 {
@@ -85,7 +96,7 @@ static int dedup_forget(struct stream *stream, struct bus_message *message,
                           NULL);
         return 0;
     }
-    if (!ids_can_wait(ids)) {
+    if (stream->waits.count >= WAITS_MAX) {
         return ERR_OVERLOADED;
     }
     LOCAL_BUF(entry);
@@ -95,12 +106,16 @@ static int dedup_forget(struct stream *stream, struct bus_message *message,
     } else {
         pb_append_varint(&entry, ENTRY_IDS__ALL, 1);
     }
-    pb_append_varint(&entry, ENTRY_IDS__BELOW, stream->next_proposed);
+    LOCAL_BUF(reply);
+    LOCAL_BUF(change);
+    dedup_foresee(ids, dedup, &reply);
+    VIEW_WRITE(&entry, entry_ids, WITH(below, stream->next_proposed),
+               .change = repeats_describe(stream, message->ticket, buf_span(&reply), &change));
     int error = stream_propose_control(stream, LOG_KIND_IDS, buf_span(&entry), &index);
     if (error != 0) {
         return error == ERR_AGAIN ? ERR_OVERLOADED : error;
     }
-    ids_wait(ids, message->ticket, index);
+    waits_add(&stream->waits, message->ticket, index);
     return 0;
 }
 
@@ -119,6 +134,7 @@ void dedup_handle(const struct request *request)
     const struct dedup_view *dedup = request->fields;
     /* Forgetting must not wait: it writes an entry, before later publishes. */
     if (!dedup->forget && read_index_request(request->stream, request->link, request->message)) {
+        repeats_close(request->logd, request->message->ticket); /* it is dispatched again */
         return;
     }
     struct answer_error refusal = {.detail = dedup_problem(dedup)};

@@ -2,7 +2,6 @@
  * entry until it is applied or cut, because it may still be committed. */
 #include "logd/stream/lead.h"
 
-#include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
@@ -80,11 +79,8 @@ void stream_cut(struct stream *self, uint64_t from)
 {
     self->logd->listeners->append_cut(self, from);
     STREAM_TELL(self->logd, cut, self, from);
-    waits_refuse(&self->purges, self->logd, from, ERR_NOT_LEADER);
+    waits_refuse(&self->waits, self->logd, from, ERR_NOT_LEADER);
     waits_refuse(&self->restores, self->logd, from, ERR_NOT_LEADER);
-    if (self->ids != NULL) {
-        ids_cut(self->ids, from);
-    }
     if (self->groups != NULL) {
         self->logd->listeners->groups_cut(self->groups, from);
     }

@@ -1,8 +1,9 @@
-/* purge: removes records on request. Owns the requests until their entry is applied. In the log, a
+/* purge: removes records on request. Owns nothing. In the log, a
  * purge comes after all publishes that were accepted earlier. So a purge of all records also
  * removes the records of these publishes. Never answers before the entry is durable. */
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/table.h"
 #include "logd/stream/trim.h"
 
@@ -47,12 +48,18 @@ void purge_handle(const struct request *request)
     struct answer_error refusal = {0};
     struct entry_trim_view trim = {.purge = true};
     uint64_t index = 0;
+    LOCAL_BUF(change);
     purge_check(stream, meta, &refusal);
+    if (refusal.error == 0) {
+        refusal.error = repeats_check(stream, request->message->ticket,
+                                      meta->before == 0 ? OBJECT_RECORDS : OBJECT_NONE);
+    }
     if (refusal.error == 0) {
         /* Propose an entry even if nothing is removed, so that the answer is sent only when all
          * earlier entries are applied. */
         trim.first_offset = purge_target(stream, meta);
         trim.forget_ids = meta->forget_ids;
+        trim.change = repeats_describe(stream, request->message->ticket, span_of(""), &change);
         refusal.error = trim_propose(stream, &trim, &index);
     }
     refusal.error = refusal.error == ERR_AGAIN ? ERR_OVERLOADED : refusal.error;
@@ -61,20 +68,6 @@ void purge_handle(const struct request *request)
     } else if (refusal.error != 0) {
         answer_error(request->logd, request->message->ticket, &refusal);
     } else {
-        waits_add(&stream->purges, request->message->ticket, index);
+        waits_add(&stream->waits, request->message->ticket, index);
     }
-}
-
-void purge_applied(struct stream *stream, uint64_t index, uint64_t removed)
-{
-    struct logd *logd = stream->logd;
-    if (waits_first(&stream->purges) != index) {
-        return; /* the trim was made by retention, not by a purge */
-    }
-    struct buf *meta = &logd->scratch;
-    buf_reset(meta);
-    VIEW_WRITE(meta, purge_ok, WITH(purged, removed), WITH(first_offset, stream->first_offset),
-               WITH(next_offset, stream->next_offset));
-    answer_ok(logd, waits_take(&stream->purges), RAILGUN__BUS_TYPE__BUS_LOG_PURGE, buf_span(meta),
-              NULL);
 }

@@ -62,13 +62,11 @@ static void wait_for(struct stream *stream, const struct bus_message *message, u
     (*held)->waits++;
 }
 
-static void reply(const struct logd *logd, const struct bus_message *answer)
+static void reply(struct logd *logd, const struct bus_message *answer)
 {
     struct bus_outgoing out = {
         .type = answer->type, .status = answer->status, .meta = answer->meta, .body = answer->body};
-    if (logd->bus != NULL) {
-        (void) bus_reply(logd->bus, answer->ticket, &out); /* ERR_CLOSED: the sender is gone */
-    }
+    answer_send(logd, answer->ticket, &out);
 }
 
 /* Returns false if the answer need not wait. */

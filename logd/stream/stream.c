@@ -1,6 +1,6 @@
 /* stream: applies committed entries to one persistent stream, in order of index, also during
  * recovery. Nothing else changes its replicated state. Owns its replica, extents, its part of the
- * tail, and its groups. Never answers requests. */
+ * tail, and its groups. Answers only the requests in `waits`. */
 #include "logd/stream/stream.h"
 
 #include "common/run/turns.h"
@@ -10,6 +10,7 @@
 #include "logd/ids/origins.h"
 #include "logd/records/unpacked.h"
 #include "logd/stream/read_rate.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/snapshot_part.h"
@@ -35,7 +36,7 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     list_init(&self->readers);
     list_init(&self->watchers);
     list_init(&self->read_rate_link);
-    list_init(&self->purges.all);
+    list_init(&self->waits.all);
     list_init(&self->restores.all);
     list_init(&self->removes);
     list_init(&self->txns.open);
@@ -61,8 +62,9 @@ static void stream_release(struct stream *stream)
     stream->logd->listeners->append_forget(stream);
     STREAM_TELL(stream->logd, release, stream, 0);
     list_remove(&stream->read_rate_link);
-    waits_refuse(&stream->purges, stream->logd, 0, 0);
+    waits_refuse(&stream->waits, stream->logd, 0, 0);
     waits_refuse(&stream->restores, stream->logd, 0, 0);
+    repeats_release(stream);
     retention_forget(stream->logd->retention, stream);
     ids_destroy(&stream->ids);
     MEM_FREE(stream->fetches);
@@ -319,8 +321,10 @@ static int stream_apply_groups(struct stream *self, const struct journal_entry *
 }
 
 /* A round of timers removes records where a transaction acknowledges them. */
-static int stream_apply_txn(struct stream *self, const struct journal_entry *entry)
+static int stream_apply_txn(struct stream *self, const struct journal_entry *entry,
+                            struct buf *counted)
 {
+    VIEW_WRITE(counted, txn_result, .index = entry->index, .outputs_dropped = self->outbox.dropped);
     struct entry_txn_view txn = entry_txn_view(entry->payload.bytes);
     if (!txn.has_remove || stream_is_deleted(self)) {
         return stream_apply_groups(self, entry);
@@ -330,27 +334,62 @@ static int stream_apply_txn(struct stream *self, const struct journal_entry *ent
     return error == 0 ? outbox_apply_txn(&self->outbox, entry->index, &entry->payload) : error;
 }
 
-int stream_apply_control(struct stream *self, const struct journal_entry *entry)
+static int stream_apply_config(struct stream *self, const struct journal_entry *entry)
+{
+    uint32_t repairs = self->repairs;
+    int error = stream_take_config(self, entry->payload.bytes);
+    if (self->spec.frozen != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES) {
+        self->frozen_index = 0;
+    } else if (self->frozen_index == 0) {
+        self->frozen_index = entry->index;
+    }
+    if (self->repairs != repairs) {
+        repeats_apply_repair(self, self->replica != NULL ? stream_present_us(self) : entry->ts_us);
+    }
+    return error;
+}
+
+static int stream_apply_removal(struct stream *self, const struct journal_entry *entry,
+                                struct buf *counted)
+{
+    uint64_t before = self->removal.removed.total;
+    int error = removal_apply(self, entry->index, entry->payload.bytes);
+    VIEW_WRITE(counted, remove_ok, WITH(removed, self->removal.removed.total - before));
+    stream_narrow_corrupt(self);
+    return error;
+}
+
+static int stream_apply_ids(struct stream *self, const struct journal_entry *entry,
+                            struct buf *counted)
+{
+    if (entry_ids_view(entry->payload.bytes).has_begins_at) {
+        stream_begin_ids(self, entry_ids_view(entry->payload.bytes).begins_at);
+    }
+    /* During recovery, change only the IDs in the database. Those in memory are loaded later, by
+     * ids_recover. */
+    if (self->ids != NULL && self->replica == NULL) {
+        ids_apply_cold(self->ids, entry);
+    } else if (self->ids != NULL) {
+        return ids_apply(self->ids, entry, counted);
+    }
+    return 0;
+}
+
+/* `counted` gets the fields of the reply that are known only now. */
+static int stream_apply_kind(struct stream *self, const struct journal_entry *entry,
+                             struct buf *counted)
 {
     int error = 0;
-    if (entry->kind == REPLICA_KIND_BLANK || entry->kind == REPLICA_KIND_MEMBERS) {
-        return 0; /* an entry of Raft itself: it changes nothing in the stream */
-    }
     switch ((enum log_kind) entry->kind) {
     case LOG_KIND_CONFIG:
-        error = stream_take_config(self, entry->payload.bytes);
-        if (self->spec.frozen != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES) {
-            self->frozen_index = 0;
-        } else if (self->frozen_index == 0) {
-            self->frozen_index = entry->index;
-        }
+        error = stream_apply_config(self, entry);
         break;
     case LOG_KIND_GROUP:
     case LOG_KIND_ACKS:
         error = stream_apply_groups(self, entry);
         break;
     case LOG_KIND_TXN:
-        error = stream_apply_txn(self, entry);
+        error = stream_apply_txn(self, entry, counted);
         break;
     case LOG_KIND_FORWARDED: /* all its records were duplicates */
         error = entry_forwarded(entry).index != 0 ? 0 : ERR_BAD_FORMAT;
@@ -358,11 +397,10 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         (void) self->logd->listeners->append_applied(self, entry); /* it may be a former leader's */
         break;
     case LOG_KIND_TRIM:
-        error = trim_apply(self, entry);
+        error = trim_apply(self, entry, counted);
         break;
     case LOG_KIND_REMOVE:
-        error = removal_apply(self, entry->index, entry->payload.bytes);
-        stream_narrow_corrupt(self);
+        error = stream_apply_removal(self, entry, counted);
         break;
     case LOG_KIND_OPEN:
     case LOG_KIND_END:
@@ -379,17 +417,7 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         error = stream_apply_snapshot(self, entry);
         break;
     case LOG_KIND_IDS:
-        if (entry_ids_view(entry->payload.bytes).has_begins_at) {
-            stream_begin_ids(self, entry_ids_view(entry->payload.bytes).begins_at);
-        }
-        /* During recovery, change only the IDs in the database. Those in memory are loaded later,
-         * by ids_recover. */
-        if (self->ids != NULL && self->replica == NULL) {
-            ids_apply_cold(self->ids, entry);
-        } else if (self->ids != NULL) {
-            error = ids_apply(self->ids, entry);
-            ids_applied(self->ids, entry->index);
-        }
+        error = stream_apply_ids(self, entry, counted);
         break;
     case LOG_KIND_CLOCK:
         error = stream_apply_clock(self, entry);
@@ -409,6 +437,36 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
     default:
         error = ERR_BAD_FORMAT;
         break;
+    }
+    return error;
+}
+
+/* Answer the request that waits for this entry. If entries were copied instead of applied one by
+ * one, the outcome of such a request is not known here. */
+static void stream_answer_entry(struct stream *self, const struct journal_entry *entry,
+                                struct span reply)
+{
+    uint16_t type = entry->kind == LOG_KIND_TRIM ? RAILGUN__BUS_TYPE__BUS_LOG_PURGE
+                                                 : RAILGUN__BUS_TYPE__BUS_LOG_DEDUP;
+    for (uint64_t index; (index = waits_first(&self->waits)) <= entry->index;) {
+        if (index == entry->index && self->replica != NULL) {
+            answer_ok(self->logd, waits_take(&self->waits), type, reply, NULL);
+        } else {
+            answer_status(self->logd, waits_take(&self->waits), ERR_TIMEOUT);
+        }
+    }
+}
+
+int stream_apply_control(struct stream *self, const struct journal_entry *entry)
+{
+    if (entry->kind == REPLICA_KIND_BLANK || entry->kind == REPLICA_KIND_MEMBERS) {
+        return 0; /* an entry of Raft itself: it changes nothing in the stream */
+    }
+    LOCAL_BUF(counted);
+    int error = stream_apply_kind(self, entry, &counted);
+    if (error == 0 && !stream_is_deleted(self)) {
+        repeats_apply(self, entry, buf_span(&counted));
+        stream_answer_entry(self, entry, buf_span(&counted));
     }
     return error;
 }

@@ -24,7 +24,8 @@ int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint
         stream->logd->listeners->groups_before_trim(stream->groups);
     }
     VIEW_WRITE(&entry, entry_trim, WITH(first_offset, trim->first_offset),
-               .forget_ids = trim->forget_ids, .purge = trim->purge, .skips = trim->skips);
+               .forget_ids = trim->forget_ids, .purge = trim->purge, .skips = trim->skips,
+               .change = trim->change);
     if (trim->first_offset == stream->next_proposed &&
         stream->next_proposed == stream->next_offset) {
         LOCAL_BUF(last_id);
@@ -216,7 +217,7 @@ static void trim_keep_last_id(struct stream *stream, const struct entry_trim_vie
     }
 }
 
-int trim_apply(struct stream *stream, const struct journal_entry *entry)
+int trim_apply(struct stream *stream, const struct journal_entry *entry, struct buf *reply)
 {
     struct entry_trim_view trim;
     int error = trim_read(entry->payload.bytes, &trim);
@@ -248,12 +249,11 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
     if (trim.forget_ids && stream->ids != NULL) {
         ids_forget_below(stream->ids, trim.first_offset);
     }
-    if (is_live) {
-        if (trim.first_offset > first && !stream->is_restoring) {
-            trim_tell(stream, &trim, first, count);
-            stream->logd->look_for_unused_files = true;
-        }
-        purge_applied(stream, entry->index, count);
+    if (is_live && trim.first_offset > first && !stream->is_restoring) {
+        trim_tell(stream, &trim, first, count);
+        stream->logd->look_for_unused_files = true;
     }
+    VIEW_WRITE(reply, purge_ok, WITH(purged, count), WITH(first_offset, stream->first_offset),
+               WITH(next_offset, stream->next_offset));
     return 0;
 }

@@ -14,8 +14,8 @@ struct stream;
 
 /* Propose a trim. Returns 0, an error of replica_propose, or ERR_STREAM_DELETED. */
 int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint64_t *ret_index);
-/* Apply a committed entry of kind TRIM. Returns 0 or ERR_BAD_FORMAT. */
-int trim_apply(struct stream *stream, const struct journal_entry *entry);
+/* Apply a committed entry of kind TRIM, and append a PurgeOk. Returns 0 or ERR_BAD_FORMAT. */
+int trim_apply(struct stream *stream, const struct journal_entry *entry, struct buf *reply);
 /* Forget the places in the journal of records that were removed or are in chunks, unless something
  * else needs them. Call it also after chunks were added. */
 void trim_extents(struct stream *stream);
@@ -38,7 +38,5 @@ uint64_t trim_journal_bytes(const struct stream *stream, uint64_t below);
 
 /* Handle BUS_LOG_PURGE. Answers when the purge is durable. */
 void purge_handle(const struct request *request);
-/* The entry of a purge was applied, and removed this many records. */
-void purge_applied(struct stream *stream, uint64_t index, uint64_t removed);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "common/base/key_filter.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/stamp.h"
 #include "logd/consumers/groups.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"
@@ -171,7 +172,7 @@ void transact_handle_control(const struct request *request)
     LOCAL_BUF(entry);
     VIEW_WRITE(&entry, entry_open, .transaction = control.transaction);
     size_t position = pb_begin(&entry, ENTRY_OPEN__POSITIONS);
-    buf_append(&entry, request->message->meta);
+    pb_append_without(&entry, request->message->meta, STAMP_FIELD);
     VIEW_WRITE(&entry, log_group_control,
                .rank = groups_next_rank(request->groups, outer->group_id));
     pb_end(&entry, position);

@@ -12,13 +12,18 @@
 #include "logd/ids/key.h"
 #include "logd/stream/body.h"
 #include "logd/timers/record.h"
+#include "logd/stream/repeats.h"
 
 enum {
     ROOM_WAIT_MS = 5000,
     ANSWER_WAIT_MS = 60000, /* frontd has usually given up long before */
     SETTLE_WAIT_MS = 1000,
+    ASK_AGAIN_MS = 5,
     OUTPUT_HEAD_BYTES_MAX = 64,
 };
+
+static const char OUTPUTS_DROPPED[] =
+    "it is committed, but a target was deleted: outputs are dropped";
 
 struct txn_request {
     struct list node;
@@ -250,6 +255,10 @@ static struct slice entry_make(const struct attempt *self)
                      self->claims[i].last);
     }
     pb_end(head, acks);
+    LOCAL_BUF(change);
+    VIEW_WRITE(head, entry_txn,
+               .change = repeats_describe(self->groups->stream, self->request->ticket, span_of(""),
+                                          &change));
     if (self->txn.output_count != 0) {
         VIEW_WRITE(head, entry_txn, WITH(revision, self->meta.revision),
                    WITH(floor, self->claims[0].first - 1));
@@ -292,10 +301,25 @@ static int propose(struct attempt *self, uint64_t *ret_index)
     return error;
 }
 
+/* Let the request wait for `left` parts of the entry `index`. */
+static void open_new(struct groups *groups, uint64_t ticket, uint16_t type, uint64_t index,
+                     uint32_t left)
+{
+    struct txns *txns = &groups->txns;
+    struct open_txn *open = MEM_NEW(struct open_txn);
+    *open = (struct open_txn){.index = index,
+                              .ticket = ticket,
+                              .type = type,
+                              .left = left,
+                              .since_ms = groups_now_ms(groups)};
+    txns->by_index = txns->by_index != NULL ? txns->by_index : hash64_new();
+    (void) hash64_put(txns->by_index, index, open); /* the index is new */
+    list_push_back(&txns->open, &open->node);
+}
+
 static void proposed(struct attempt *self, uint64_t index)
 {
     struct groups *groups = self->groups;
-    struct txns *txns = &groups->txns;
     struct hosted *hosted = self->hosted;
     groups_tick(groups, hosted);
     for (size_t i = 0; i < self->claim_count; i++) {
@@ -319,15 +343,13 @@ static void proposed(struct attempt *self, uint64_t index)
             member_destroy(&member, false);
         }
     }
-    struct open_txn *open = MEM_NEW(struct open_txn);
-    *open = (struct open_txn){.index = index,
-                              .ticket = self->request->ticket,
-                              .type = self->request->type,
-                              .left = self->txn.output_count + 1,
-                              .since_ms = groups_now_ms(groups)};
-    txns->by_index = txns->by_index != NULL ? txns->by_index : hash64_new();
-    (void) hash64_put(txns->by_index, index, open); /* the index is new */
-    list_push_back(&txns->open, &open->node);
+    open_new(groups, self->request->ticket, self->request->type, index, self->txn.output_count + 1);
+}
+
+/* The refusal when the leader ends. A lease goes on at the next leader. */
+static int leader_error(const struct txn_request *request)
+{
+    return request->link == NULL ? ERR_NOT_LEADER : ERR_STALE_DELIVERY;
 }
 
 /* Returns false if the request must wait: then nothing has changed. */
@@ -339,6 +361,7 @@ static bool try_request(struct groups *groups, const struct txn_request *request
     struct logd *logd = stream_logd(groups->stream);
     uint64_t index = 0;
     int error = txn_read(request->body.bytes, &attempt.txn, &attempt.error.detail);
+    error = error == 0 ? repeats_check(groups->stream, request->ticket, OBJECT_NONE) : error;
     error = error == 0 ? check_claims(&attempt) : error;
     error = error == 0 ? check_outputs(&attempt) : error;
     if (error == 0) {
@@ -359,7 +382,7 @@ static bool try_request(struct groups *groups, const struct txn_request *request
     if (error != 0) {
         (*groups->count->txns_refused)++;
         attempt.error.error = error == ERR_PROTOCOL     ? ERR_BAD_REQUEST
-                              : error == ERR_NOT_LEADER ? ERR_STALE_DELIVERY
+                              : error == ERR_NOT_LEADER ? leader_error(request)
                                                         : error;
         answer_error(logd, request->ticket, &attempt.error);
     }
@@ -394,21 +417,71 @@ static void take_request(struct groups *self, struct bus_link *link, struct bus_
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
 
-void txns_handle_leased(const struct request *request)
-{
-    take_request(request->groups, NULL, request->message);
-}
-
-void member_handle_txn(struct member *member, struct bus_message *message)
-{
-    take_request(member->groups, member->link, message);
-}
-
 static void request_free(struct txn_request *request)
 {
     list_remove(&request->node);
     slice_release(&request->body);
     mem_free(request);
+}
+
+static void open_free(struct groups *groups, struct open_txn *open)
+{
+    (void) hash64_remove(groups->txns.by_index, open->index); /* it is `open` */
+    list_remove(&open->node);
+    mem_free(open);
+}
+
+/* The transaction may be committed. A repeat can learn more. */
+static void open_interrupt(struct groups *groups, struct open_txn *open, const char *detail)
+{
+    answer_error(stream_logd(groups->stream), open->ticket,
+                 &(struct answer_error){
+                     .error = ERR_TIMEOUT, .detail = detail, .retry_after_ms = ASK_AGAIN_MS});
+    open_free(groups, open);
+}
+
+/* An earlier attempt was committed. Wait for those of its outputs that are not stored yet. */
+static void resume(const struct request *request)
+{
+    struct groups *groups = request->groups;
+    const struct outbox *outbox = &request->stream->outbox;
+    const struct bus_message *message = request->message;
+    struct txn_result_view result = txn_result_view(request->result);
+    bool may_be_dropped = result.index != 0 && outbox->dropped != result.outputs_dropped;
+    uint32_t left = 0;
+    LIST_EACH (const struct outbox_target, target, &outbox->targets, node) {
+        const struct outbox_stored *stored = &target->progress.stored;
+        for (const struct outbox_output *output = outbox_after(target, result.index - 1);
+             output != NULL && output->index == result.index;
+             output = outbox_next(target, output)) {
+            left += output->index > stored->index;
+            may_be_dropped |= output->index <= stored->index && stored->is_removed;
+        }
+    }
+    if (may_be_dropped) {
+        groups_refuse(groups, message->ticket, ERR_TIMEOUT, OUTPUTS_DROPPED);
+    } else if (left == 0) {
+        groups_answer(groups, message->ticket, message->type, NULL);
+    } else {
+        struct open_txn *earlier = !list_is_empty(&groups->txns.open)
+                                       ? hash64_get(groups->txns.by_index, result.index)
+                                       : NULL;
+        if (earlier != NULL) {
+            open_interrupt(groups, earlier, "a later attempt gets the answer");
+        }
+        open_new(groups, message->ticket, message->type, result.index, left);
+        logd_mark_dirty(request->logd, request->stream);
+    }
+}
+
+void txns_handle(const struct request *request)
+{
+    bool is_leased = request->message->type == RAILGUN__BUS_TYPE__BUS_LOG_TXN_LEASED;
+    if (request->is_repeat) {
+        resume(request);
+    } else {
+        take_request(request->groups, is_leased ? NULL : request->link, request->message);
+    }
 }
 
 /* `doubt` is NULL if everything is stored. */
@@ -419,9 +492,7 @@ static void open_answer(struct groups *groups, struct open_txn *open, const char
     } else {
         groups_refuse(groups, open->ticket, ERR_TIMEOUT, doubt);
     }
-    (void) hash64_remove(groups->txns.by_index, open->index); /* it is `open` */
-    list_remove(&open->node);
-    mem_free(open);
+    open_free(groups, open);
 }
 
 void txns_part_settled(struct groups *groups, uint64_t index, bool is_stored)
@@ -429,7 +500,7 @@ void txns_part_settled(struct groups *groups, uint64_t index, bool is_stored)
     struct txns *self = &groups->txns;
     struct open_txn *open = !list_is_empty(&self->open) ? hash64_get(self->by_index, index) : NULL;
     if (open != NULL && !is_stored) {
-        open_answer(groups, open, "it is committed, but a target was deleted: outputs are dropped");
+        open_answer(groups, open, OUTPUTS_DROPPED);
     } else if (open != NULL && --open->left == 0) {
         open_answer(groups, open, NULL);
     }
@@ -467,6 +538,7 @@ static void txns_link_down(struct groups *groups, const struct bus_link *link)
 {
     LIST_EACH (struct txn_request, request, &groups->txns.waiting, node) {
         if (request->link == link) {
+            repeats_close(stream_logd(groups->stream), request->ticket);
             request_free(request);
         }
     }
@@ -477,11 +549,13 @@ static void txns_end(struct groups *groups)
     struct txns *self = &groups->txns;
     LIST_EACH (struct txn_request, request, &self->waiting, node) {
         answer_release(stream_logd(groups->stream), request->ticket);
-        groups_refuse(groups, request->ticket, ERR_STALE_DELIVERY, "the stream's leader has ended");
+        groups_refuse(groups, request->ticket, leader_error(request),
+                      "the stream's leader has ended");
         request_free(request);
     }
     LIST_EACH (struct open_txn, txn, &self->open, node) {
-        open_answer(groups, txn, "the stream's leader has ended before the outputs were confirmed");
+        open_interrupt(groups, txn,
+                       "the stream's leader has ended before the outputs were confirmed");
     }
     hash64_destroy(&self->by_index);
     self->log_at_ms = 0;

@@ -6,9 +6,8 @@
 
 extern const struct txn_listeners TXN_LISTENERS; /* for groups_new */
 
-/* A transaction with receipts, and one of an attached consumer. */
-void txns_handle_leased(const struct request *request);
-void member_handle_txn(struct member *member, struct bus_message *message);
+/* A transaction with receipts, or one of an attached consumer. */
+void txns_handle(const struct request *request);
 /* The entry `index` was applied, or one of its outputs was stored or dropped. */
 void txns_part_settled(struct groups *groups, uint64_t index, bool is_stored);
 

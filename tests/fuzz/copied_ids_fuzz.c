@@ -19,7 +19,9 @@ static bool take(struct ids *ids, struct span copied)
     if (ids_import_prepare(ids, copied, &bytes) != 0) {
         return false;
     }
-    INVARIANT(ids_apply(ids, &(struct journal_entry){.payload.bytes = buf_span(&bytes)}) == 0);
+    LOCAL_BUF(reply);
+    struct journal_entry entry = {.payload.bytes = buf_span(&bytes)};
+    INVARIANT(ids_apply(ids, &entry, &reply) == 0);
     ids_import_salt(ids, copied_ids_view(copied).cursor, true);
     return true;
 }

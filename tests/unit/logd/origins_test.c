@@ -146,6 +146,34 @@ TEST_WITH(trio, each_later_leader_knows_what_was_published_before)
     trio_check_records(trio, 9);
 }
 
+static uint64_t publish_alone(struct node *node)
+{
+    struct answer answer CLOSED_BY(answer_clear);
+    struct slice batch CLOSED_BY(slice_release) = batch_make("r", 2, 1, 300000);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, log_publish, .producer = PRODUCER, .number = 1, .oldest = 1);
+    node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, NODE_STREAM, buf_span(&meta), &batch,
+             &answer);
+    ck_assert_int_eq(answer.status, 0);
+    return meta_number(buf_span(&answer.meta), PUBLISH_OK__BASE_OFFSET);
+}
+
+/* The batch is so large that its extent has no control entry. */
+TEST(a_stream_with_one_replica_knows_its_first_numbered_publish_after_a_crash)
+{
+    struct node node CLOSED_BY(node_release);
+    node_begin(&node);
+    node_stop(&node);
+    node.options.save_ms = 3600000;
+    node_start(&node);
+    ck_assert_uint_eq(publish_alone(&node), 1);
+    node.logd->failed = true; /* so that it does not save its state */
+    node_close(&node);
+    node_start(&node);
+    ck_assert_uint_eq(publish_alone(&node), 1);
+    node_stop(&node);
+}
+
 enum { MANY = 100 };
 
 /* Leave a large state in all databases, and two publishes only in the journals. */

@@ -15,6 +15,7 @@
 #include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 #include "logd/consumers/finished.h"
+#include "logd/stream/repeats.h"
 #include "logd/stream/table.h"
 #include "logd/txn/outputs.h"
 #include "logd/handlers.h"
@@ -26,6 +27,26 @@
 #include "tests/lib/test.h"
 
 struct fake fake;
+
+/* --- repeats: no request has a stamp here; tests/unit/logd/lead tests those that have --- */
+
+void repeats_close(struct logd *logd, uint64_t ticket)
+{
+    (void) logd, (void) ticket;
+}
+
+int repeats_check(struct stream *stream, uint64_t ticket, uint64_t object)
+{
+    (void) stream, (void) ticket, (void) object;
+    return 0;
+}
+
+struct span repeats_describe(const struct stream *stream, uint64_t ticket, struct span reply,
+                             struct buf *out)
+{
+    (void) stream, (void) ticket, (void) reply;
+    return buf_span(out);
+}
 
 /* --- outputs: this stream has no outbox; tests/unit/logd/lead tests real ones --- */
 

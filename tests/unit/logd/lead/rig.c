@@ -121,6 +121,12 @@ bool replica_is_transferring(const struct replica *self)
     return rig_log(self->group)->is_transferring;
 }
 
+bool replica_leads(const struct replica *self)
+{
+    unsigned leader = rig_log(self->group)->leader;
+    return leader != RIG_NOBODY && rig_stream(leader, self->group)->replica == self;
+}
+
 uint64_t replica_last_index(const struct replica *self)
 {
     return self->applied + self->open_count;
@@ -388,49 +394,42 @@ int bus_event(struct bus_link *link, const struct bus_outgoing *out)
     return 0;
 }
 
-int bus_reply(struct bus *self, uint64_t ticket, const struct bus_outgoing *out)
-{
-    (void) self;
-    answer_ok(NULL, ticket, out->type, out->meta, NULL);
-    return 0;
-}
-
 void bus_message_hold(struct bus_message *message)
 {
     message->held = true;
 }
 
-static void answer_put(uint64_t ticket, int error, struct span meta, const struct slice *body)
+int bus_reply(struct bus *self, uint64_t ticket, const struct bus_outgoing *out)
 {
+    (void) self;
     struct rig_answer *answer = &rig.answers[ticket];
     ck_assert_uint_ne(ticket, 0);
     ck_assert_msg(!answer->is_done, "request %" PRIu64 " is answered twice", ticket);
     answer->is_done = true;
-    answer->error = error;
-    buf_append(&answer->meta, meta);
+    answer->error = out->status;
+    buf_append(&answer->meta, out->meta);
     if (answer->done != NULL) {
-        struct bus_message reply = {.status = error, .meta = meta};
-        reply.body = body != NULL ? *body : (struct slice){0};
+        struct bus_message reply = {.status = out->status, .meta = out->meta, .body = out->body};
         answer->done(answer->ud, BUS_OK, &reply);
     }
+    return 0;
 }
 
-void answer_ok(struct logd *logd, uint64_t ticket, uint16_t type, struct span meta,
-               const struct slice *body)
+/* Deadlines follow the clock of node 0. */
+bool bus_deadline_has_passed(uint64_t deadline_ms)
 {
-    (void) logd, (void) type;
-    answer_put(ticket, 0, meta, body);
+    return bus_deadline_left_ms(deadline_ms, 1) == 0;
 }
 
-void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error *error)
+uint64_t bus_deadline_left_ms(uint64_t deadline_ms, uint64_t max_ms)
 {
-    (void) logd;
-    struct buf meta CLOSED_BY(buf_release) = {0};
-    pb_append_varint(&meta, ERROR__FIRST_OFFSET, error->first_offset);
-    VIEW_WRITE(&meta, error, .has_key_offset = error->has_key_offset,
-               .key_offset = error->key_offset, .record = error->record,
-               .detail = span_of(error->detail != NULL ? error->detail : ""));
-    answer_put(ticket, error->error, buf_span(&meta), NULL);
+    uint64_t left_ms = deadline_ms - min_u64(deadline_ms, rig_now_ms());
+    return deadline_ms != 0 ? min_u64(left_ms, max_ms) : max_ms;
+}
+
+uint64_t rig_now_ms(void)
+{
+    return rig.node[0].hands.monotonic_us / 1000;
 }
 
 void answer_release(struct logd *logd, uint64_t ticket)
@@ -446,7 +445,13 @@ static struct bus_message message_of(uint16_t type, uint64_t subject, struct spa
 uint64_t rig_ask(unsigned node, uint16_t type, uint64_t subject, struct span meta,
                  const struct slice *body)
 {
-    struct bus_message message = message_of(type, subject, meta);
+    LOCAL_BUF(stamped);
+    buf_append(&stamped, meta);
+    stamp_append(&stamped, &rig.stamp);
+    struct bus_message message = message_of(type, subject, buf_span(&stamped));
+    message.deadline_ms = rig.deadline_ms;
+    rig.stamp = (struct stamp){0};
+    rig.deadline_ms = 0;
     ck_assert_uint_lt(rig.last_ticket + 1, RIG_TICKETS);
     message.ticket = ++rig.last_ticket;
     message.is_request = true;

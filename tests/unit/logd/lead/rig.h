@@ -9,6 +9,7 @@
 
 #include "common/base/buf.h"
 #include "common/bus/bus.h"
+#include "common/wire/stamp.h"
 #include "logd/base/core.h"
 #include "logd/stream/body.h"
 #include "tests/lib/manual_clock.h"
@@ -79,6 +80,8 @@ struct rig {
     struct bus_link link[RIG_NODES]; /* links of the frontd to each logd */
     struct rig_answer *answers;      /* answers by ticket */
     uint64_t last_ticket;
+    struct stamp stamp;                    /* these two go with the next rig_ask */
+    uint64_t deadline_ms;                  /* see rig_now_ms */
     struct rig_call calls[RIG_DELIVERIES]; /* calls that are not handled yet */
     size_t call_count;
     struct rig_delivery deliveries[RIG_DELIVERIES]; /* deliveries that the test has not taken */
@@ -97,6 +100,8 @@ extern struct rig rig; /* one per test process */
  * StreamSpec of RIG_STREAM. */
 void rig_begin(struct span spec);
 void rig_end(void);
+/* The clock of deadlines. */
+uint64_t rig_now_ms(void);
 /* Let time pass on all nodes. */
 void rig_wait_ms(uint64_t ms);
 /* Restart a node that leads nothing. `is_killed`: its database is not up to date. `off_ms`: how
