@@ -48,6 +48,7 @@
 #include "frontd/stream/deliver.h"
 #include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
+#include "frontd/session/awaits.h"
 #include "frontd/drain.h"
 #include "frontd/topics.h"
 #include "frontd/topics/routes/exchange.h"
@@ -134,6 +135,7 @@ static void frontd_nodes_changed(struct frontd *self, struct span changes)
 
 static void frontd_catalog_changed(struct frontd *self)
 {
+    lines_follow_catalog(self->lines, catalog_revision(self->catalog), false);
     if (!catalog_is_known(self->catalog)) {
         return;
     }
@@ -221,7 +223,7 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     metrics_put(out, "railgun_publishes_waiting_bytes", to_logd_waiting_bytes(self->logd),
                 "Bulk publishes that wait for their turn, because logd is busy.");
     metrics_put(out, "railgun_requests_parked",
-                leaders_waiting_count(self->leaders) + upstreams_sum(self, upstream_parked_count),
+                lines_waiting_count(self->lines) + upstreams_sum(self, upstream_parked_count),
                 "Requests that wait for logd or raftd to return.");
     metrics_put(
         out, "railgun_connections_blocked", conn_set_blocked_count(self->conns),
@@ -376,6 +378,7 @@ static void frontd_build(struct frontd *self)
     self->watchers = watchers_new(self->owner, self);
     self->peers = OWNER_NEW(self->owner, struct peers);
     self->ends = owner_hash64(self->owner, NULL);
+    self->lines = lines_new(self, session_awaits);
     self->leaders = leaders_new(self);
     bus_relay_peers(self->bus, &(struct bus_relay_options){settings->mesh_healed_ms,
                                                            settings->mesh_relays_all});
@@ -507,6 +510,7 @@ static void frontd_on_down(void *ud, struct bus_link *link)
                !neighbours_on_down(self->neighbours, link)) {
         (void) routers_on_down(self->routers, link);
     }
+    lines_on_down(self->lines);
 }
 
 static void frontd_on_refused(void *ud, struct bus_peer *peer, int error)

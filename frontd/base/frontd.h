@@ -43,6 +43,7 @@ struct frontd {
     struct web *web;             /* HTTP on the client port */
     struct tickets *tickets;     /* belongs to `web` */
     struct request_pool *requests;
+    struct lines *lines; /* repeat requests to logd and raftd */
     struct catalog *catalog;
     struct freshness *freshness; /* is the catalogue outdated? */
     struct barrier *barrier;
@@ -55,7 +56,7 @@ struct frontd {
     struct peers *peers;
     struct stored *stored;
     struct hash64 *ends;     /* by log group: see stream/ends.h */
-    struct leaders *leaders; /* of streams with several replicas */
+    struct leaders *leaders; /* of streams */
     struct to_raftd *raftd;
     struct kafka_room *kafka_room; /* NULL without the Kafka gateway */
     struct nats *nats;             /* NULL without the NATS gateway */

@@ -4,7 +4,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 
-enum { REQUESTS_SPARE_MAX = 16384 };
+enum { REQUESTS_SPARE_MAX = 16384, SPARE_META_BYTES_MAX = 256 };
 
 struct request_pool {
     struct list spare; /* list of struct request, linked by of_queue */
@@ -22,6 +22,7 @@ void request_pool_destroy(struct request_pool **self)
 {
     if (*self != NULL) {
         LIST_POP_EACH (struct request, request, &(*self)->spare, of_queue) {
+            buf_release(&request->meta);
             mem_free(request);
         }
         MEM_FREE(*self);
@@ -33,13 +34,13 @@ struct request *request_take(struct request_pool *self)
     struct request *request = LIST_POP(&self->spare, struct request, of_queue);
     if (request != NULL) {
         self->spare_count--;
-        *request = (struct request){0};
+        *request = (struct request){.meta = request->meta};
     } else {
         request = MEM_NEW(struct request);
     }
     list_init(&request->of_session);
     list_init(&request->of_queue);
-    list_init(&request->of_leader);
+    list_init(&request->repeat.of_line);
     return request;
 }
 
@@ -47,11 +48,14 @@ void request_give(struct request_pool *self, struct request *request)
 {
     INVARIANT(!list_is_linked(&request->of_session));
     INVARIANT(!list_is_linked(&request->of_queue));
-    INVARIANT(!list_is_linked(&request->of_leader));
+    INVARIANT(!list_is_linked(&request->repeat.of_line));
 
     buf_release(&request->keep);
-    buf_release(&request->meta);
     slice_release(&request->body);
+    buf_reset(&request->meta);
+    if (self->spare_count == REQUESTS_SPARE_MAX || request->meta.capacity > SPARE_META_BYTES_MAX) {
+        buf_release(&request->meta);
+    }
     if (self->spare_count == REQUESTS_SPARE_MAX) {
         mem_free(request);
         return;

@@ -16,7 +16,7 @@
 
 struct frontd;
 struct gathering;
-struct leader;
+struct line;
 struct request;
 struct session;
 struct share;
@@ -26,6 +26,29 @@ struct upstream;
  * afterwards, unless request_hold was called. */
 typedef void request_done_fn(struct request *self, enum bus_outcome outcome,
                              const struct bus_message *reply);
+
+/* What a line knows about its request. Only line.c uses it. */
+struct request_repeat {
+    struct line *line;
+    struct list of_line;
+    struct list of_numbered;
+    request_done_fn *then; /* the caller's `done` */
+    uint64_t place;        /* rises in the order of asking */
+    uint64_t number;       /* of its stamp or its publish; 0: frontd has not numbered it */
+    uint64_t revision;     /* of the catalogue at its arrival; 0: not known */
+    uint64_t term;         /* of the leader that got the last attempt */
+    uint64_t pause_ms;     /* after the last refusal; 0: there was none */
+    uint64_t due_ms;       /* the end of that pause */
+    uint64_t waiting_bytes;
+    size_t meta_size; /* without the fields that each attempt appends */
+    unsigned traits;  /* see common/wire/repeat.h */
+    bool is_waiting;  /* no upstream has it */
+    bool was_sent;
+    bool is_identified; /* `number` and `is_repeatable` are decided */
+    bool is_repeatable; /* even if it may have acted */
+    bool may_have_acted;
+    bool is_overtaken; /* by a later change of its client */
+};
 
 struct request {
     struct frontd *frontd;
@@ -51,6 +74,16 @@ struct request {
     bool is_session_bound; /* to be sent only in the current session with the daemon */
     bool may_miss_group;   /* it names a group that an unconfirmed catalogue lacks: see session.h */
 
+    /* For its line (line.h): */
+    uint64_t client;      /* the number of its session, also after that has ended; 0: none */
+    uint64_t arrived_ms;  /* when its frame arrived */
+    uint64_t deadline_ms; /* 0: the line sets both times */
+    bool is_awaited;      /* the client has said that it waits until the deadline */
+    bool outlives_client; /* it is repeated even after its session has ended */
+    bool has_own_number;  /* a publish that its client has numbered */
+    bool skips_absent;    /* it does not wait for a daemon that stays away */
+    bool only_reads;      /* set by the line */
+
     /* set while the request waits to be sent or for its reply: */
     uint64_t bus_id;
     struct upstream *upstream;
@@ -61,6 +94,7 @@ struct request {
     struct slice body;
     uint64_t asked_ms;
     uint64_t timeout_ms;
+    bool expires; /* as in struct bus_outgoing */
     bool is_kept; /* type, subject, meta and body are set, and stay until the request ends */
 
     /* Set while the request counts in the share of its stream (shares.h). */
@@ -69,15 +103,7 @@ struct request {
     uint64_t share_since_ms;
     bool is_answered; /* by a daemon that could serve it */
 
-    /* Used while the request follows the leader of a stream (leaders.h). */
-    struct leader *leader;
-    struct list of_leader;
-    request_done_fn *then; /* gets the outcome instead of `done` */
-    uint64_t until_ms;
-    uint64_t term;    /* term of the leader to which the request was last sent */
-    uint64_t publish; /* the number that this frontd gave to the publish; 0: none */
-    bool is_safe;     /* the request may be repeated even if it may have been carried out */
-    bool was_sent;    /* the request was sent, and its outcome is not known */
+    struct request_repeat repeat;
 };
 
 struct request_pool;
@@ -88,6 +114,16 @@ void request_pool_destroy(struct request_pool **self); /* all requests must have
 struct request *request_take(struct request_pool *self);
 /* Release a request. It must not be in a list. */
 void request_give(struct request_pool *self, struct request *request);
+
+/* The message of a request that has its type, subject, meta and body. */
+static inline struct bus_outgoing request_outgoing(const struct request *self)
+{
+    return (struct bus_outgoing){.type = self->type,
+                                 .subject = self->subject,
+                                 .meta = buf_span(&self->meta),
+                                 .body = self->body,
+                                 .expires = self->expires};
+}
 
 /* Call in `done` to keep the request; end it later with frontd_request_end. */
 static inline void request_hold(struct request *self)

@@ -177,6 +177,11 @@ bool upstream_is_away(const struct upstream *self, uint64_t ms)
            upstream_now_ms(self) >= self->away_ms + ms;
 }
 
+bool upstream_is_near(const struct upstream *self, uint64_t ms)
+{
+    return !upstream_rests(self) && !upstream_is_away(self, ms);
+}
+
 bool upstream_is(const struct upstream *self, const struct bus_link *link)
 {
     return link != NULL && link == self->link;
@@ -292,6 +297,7 @@ static void upstream_park(struct upstream *self, struct request *request,
     if (!request->is_kept) {
         request->type = out->type;
         request->subject = out->subject;
+        request->expires = out->expires;
         buf_append(&request->meta, out->meta);
         request->body = slice_ref(&out->body);
     }
@@ -355,13 +361,10 @@ void upstream_ready(struct upstream *self)
 {
     while (!list_is_empty(&self->queue)) {
         struct request *request = LIST_ENTRY(self->queue.next, struct request, of_queue);
-        struct bus_outgoing out = {
-            .type = request->type,
-            .subject = request->subject,
-            .meta = buf_span(&request->meta),
-            .body = request->body,
-        };
-        int result = upstream_send(self, request, &out);
+        struct bus_outgoing out = request_outgoing(request);
+        bool is_late = request->done != NULL && !request->is_session_bound &&
+                       upstream_now_ms(self) >= request->asked_ms + request->timeout_ms;
+        int result = is_late ? ERR_TIMEOUT : upstream_send(self, request, &out);
         if (result == ERR_AGAIN || result == ERR_CLOSED) {
             break;
         }

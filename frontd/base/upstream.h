@@ -39,6 +39,8 @@ void upstream_wake(struct upstream *self);
 bool upstream_rests(const struct upstream *self);
 /* Has a link been wanted in vain for so long? */
 bool upstream_is_away(const struct upstream *self, uint64_t ms);
+/* Is there a link, or has one been wanted for less time than this? */
+bool upstream_is_near(const struct upstream *self, uint64_t ms);
 /* Call when the bus is closed: no link and no sent requests are left. */
 void upstream_bus_closed(struct upstream *self);
 /* Queued requests end with BUS_FAILED, sent ones with BUS_UNKNOWN. */

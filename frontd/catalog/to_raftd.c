@@ -20,7 +20,7 @@
 #include "frontd/catalog/certificates.h"
 #include "frontd/catalog/standby.h"
 #include "frontd/conn/listener.h"
-#include "frontd/base/upstream.h"
+#include "frontd/base/line.h"
 
 enum {
     WATCH_AGAIN_MS = 1000,
@@ -33,6 +33,7 @@ struct to_raftd {
     struct to_raftd_events events;
     struct upstream *own;      /* the raftd of this node */
     struct upstream *upstream; /* the raftd in use */
+    struct line line;          /* to the raftd in use */
     struct standby *standby;   /* NULL: this frontd serves neither Kafka nor AMQP */
     bool has_switched; /* changes belong to an earlier watch until the new one is answered */
     struct wheel_timer watch_timer;
@@ -73,6 +74,7 @@ static void use_raftd(void *ud, struct upstream *raftd)
                  "action=\"the raftd of node %" PRIu32 " is used\"", upstream_node(raftd));
     }
     self->upstream = raftd;
+    line_aim(&self->line, raftd, 0);
     self->has_switched = true;
     self->is_watch_open = false;
     catalog_unwatched(self->frontd->catalog);
@@ -99,6 +101,7 @@ struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events even
         .ud = frontd,
     };
     self->upstream = self->own = upstream_new(&options);
+    line_init(&self->line, self->own);
     frontd->barrier = barrier_new(frontd, &self->upstream);
     frontd->catch_up = catch_up_new(frontd, events.on_change);
     if (frontd->settings->kafka.is_enabled || frontd->settings->amqp.is_enabled) {
@@ -144,6 +147,7 @@ void to_raftd_destroy(struct to_raftd **self)
         return;
     }
     struct wheel *wheel = loop_wheel(raftd->frontd->loop);
+    line_release(&raftd->line);
     standby_destroy(&raftd->standby);
     upstream_bus_closed(raftd->own);
     upstream_destroy(&raftd->own);
@@ -165,12 +169,16 @@ uint64_t to_raftd_nodes_ms(const struct to_raftd *self)
 
 bool to_raftd_has_room(struct to_raftd *self)
 {
-    return upstream_has_room(self->upstream);
+    return upstream_has_room(self->upstream) && lines_have_room(self->frontd->lines);
 }
 
 void to_raftd_ask(struct to_raftd *self, struct request *request, uint16_t type, struct span meta)
 {
     struct bus_outgoing out = {.type = type, .meta = meta};
+    if (!request->is_session_bound) {
+        line_ask(&self->line, request, &out, 0);
+        return;
+    }
     bool is_about_node = type == RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN;
     upstream_ask(is_about_node ? self->own : self->upstream, request, &out,
                  self->frontd->settings->request_timeout_ms);

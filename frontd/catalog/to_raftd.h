@@ -28,7 +28,7 @@ bool to_raftd_has_room(struct to_raftd *self);
 /* When the list of nodes last arrived, by the loop's clock; 0: never. */
 uint64_t to_raftd_nodes_ms(const struct to_raftd *self);
 
-/* Send a request to raftd. Takes the request. */
+/* Ask raftd, as line_ask does. A request that is bound to the session is sent only once. */
 void to_raftd_ask(struct to_raftd *self, struct request *request, uint16_t type, struct span meta);
 
 /* Wait until a client's change is in effect on this frontd, before the client gets its answer.

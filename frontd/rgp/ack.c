@@ -44,7 +44,7 @@ static bool report_end(struct request *request, enum bus_outcome outcome,
         /* the next leader goes by the ledger, so the messages may not come again */
         session_fail_request(request, ERR_TIMEOUT, "the stream's leader was lost");
     } else {
-        session_pass_change(request, outcome, reply);
+        session_pass_answer(request, outcome, reply);
     }
     return is_ok;
 }

@@ -176,7 +176,7 @@ static void status_done(struct request *request, enum bus_outcome outcome,
     LOCAL_BUF(body);
     put_with_leads(request->frontd, buf_span(&meta), &body);
     struct bus_message whole = {.meta = buf_span(&body)};
-    session_pass_reply(request, BUS_OK, &whole, RAILGUN__FRAME__BODY_CLUSTER_OK, false);
+    session_pass_reply(request, BUS_OK, &whole, RAILGUN__FRAME__BODY_CLUSTER_OK);
 }
 
 static void probe_done(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
@@ -184,6 +184,7 @@ static void probe_done(void *ud, enum bus_outcome outcome, const struct bus_mess
     struct request *request = ud;
     (void) reply;
     if (outcome == BUS_OK) {
+        request->skips_absent = true;
         to_raftd_ask(request->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
                      buf_span(&request->keep));
     } else {
@@ -309,7 +310,7 @@ int handle_cluster(struct session *self, const struct frame_view *view, const Ra
     if (op != OP(STATUS) && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    request_done_fn *done = op_is(op, AWAITS_EFFECT) ? effect_answer : session_pass_change;
+    request_done_fn *done = op_is(op, AWAITS_EFFECT) ? effect_answer : session_pass_answer;
     int result = session_query(self, view, op == OP(STATUS) ? status_done : done, &request);
     if (result != 0) {
         return result;

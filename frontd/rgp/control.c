@@ -120,7 +120,7 @@ static void group_ensured(struct request *ensure, enum bus_outcome outcome,
                           const struct bus_message *reply)
 {
     if (ensure_group_done(ensure, outcome, reply) != 0) {
-        session_pass_change(ensure->ud, outcome, reply);
+        session_pass_answer(ensure->ud, outcome, reply);
         frontd_request_end(ensure->frontd, ensure->ud);
         return;
     }
@@ -176,7 +176,7 @@ int handle_set_floor(struct session *self, const struct frame_view *view,
     if (is_new && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    result = session_query(self, view, session_pass_change, &request);
+    result = session_query(self, view, session_pass_answer, &request);
     if (result != 0) {
         return result;
     }

@@ -113,7 +113,7 @@ static void describe_done(struct request *request, enum bus_outcome outcome,
                (outcome != BUS_OK || reply->status == ERR_NO_QUORUM)) {
         refuse_with_nodes(request, outcome, reply);
     } else {
-        session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_DESCRIBE_OK, false);
+        session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_DESCRIBE_OK);
     }
 }
 

@@ -48,7 +48,6 @@ struct node {
     struct effect *effect;
     uint32_t number;
     struct upstream *logd;
-    struct request *question; /* NULL: none is open */
     enum state state;
     struct knock *knock; /* of an unreached node, for a revocation */
 };
@@ -190,7 +189,6 @@ static void on_answer(struct request *question, enum bus_outcome outcome,
 {
     struct node *node = question->ud;
     struct effect *self = node->effect;
-    node->question = NULL;
     if (!self->is_relaying && outcome == BUS_OK && reply->status == 0) {
         struct log_seen_ok_view ok = log_seen_ok_view(reply->meta);
         node->state = ok.is_outdated ? OUTDATED : ok.others_lag ? LOGD_ONLY : CONFIRMED;
@@ -200,21 +198,10 @@ static void on_answer(struct request *question, enum bus_outcome outcome,
     }
 }
 
-/* A question that waits for credit has a longer timeout of its own. */
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     (void) timer;
-    struct effect *self = ud;
-    for (size_t i = 0; i < self->count; i++) {
-        struct node *node = &self->nodes[i];
-        if (node->question != NULL) {
-            upstream_recall(node->logd, node->question);
-            frontd_request_end(self->request->frontd, node->question);
-            node->question = NULL;
-        }
-    }
-    self->open = 0;
-    go_on(self);
+    go_on(ud);
 }
 
 static void ask(struct effect *self)
@@ -230,17 +217,15 @@ static void ask(struct effect *self)
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
     for (size_t i = 0; i < self->count; i++) {
         struct node *node = &self->nodes[i];
-        if (upstream_link(node->logd) == NULL ||
+        if (!to_logd_is_near(node->logd) ||
             node->state == (self->is_relaying ? UNREACHED : CONFIRMED)) {
             continue;
         }
-        node->question = frontd_request_new(frontd, on_answer);
-        node->question->ud = node;
-        node->question->is_session_bound = true;
+        struct request *question = frontd_request_new(frontd, on_answer);
+        question->ud = node;
         self->open++;
-        upstream_ask(node->logd, node->question, &out, EFFECT_WAIT_MS);
+        to_logd_ask_briefly(frontd->logd, node->logd, question, &out, EFFECT_WAIT_MS);
     }
-    loop_timer_start(frontd->loop, &self->timer, EFFECT_WAIT_MS);
 }
 
 static bool waits_for_sessions(const struct effect *self)
@@ -398,7 +383,7 @@ static void await_change(struct request *request, enum bus_outcome outcome,
                          const struct bus_message *reply, void (*then)(struct request *request))
 {
     if (request->session == NULL || outcome != BUS_OK || reply->status != 0) {
-        session_pass_change(request, outcome, reply);
+        session_pass_answer(request, outcome, reply);
         return;
     }
     buf_set(&request->meta, reply->meta);

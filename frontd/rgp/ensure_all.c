@@ -80,7 +80,8 @@ static void ensure_all_done(struct request *request, enum bus_outcome outcome,
 {
     const struct parts *parts = request->ud;
     if (outcome != BUS_OK || reply->status != 0) {
-        session_pass_reply(request, outcome, reply, request->answer, !parts->only_tries);
+        request->only_reads = parts->only_tries;
+        session_pass_answer(request, outcome, reply);
         parts_end(request, span_of(""), false);
         return;
     }

@@ -126,7 +126,7 @@ static const struct frame_kind kinds[] = {
     [BODY(REQUEST)] = {ACCESS_PUB, ABOUT_TOPICS, .in_place = handle_request},
     [BODY(READ)] = {ACCESS_SUB, ABOUT_STREAM, .in_place = handle_read},
     [BODY(READ_STATE)] = {ACCESS_SUB, ABOUT_STREAM,
-                          .logd = {BUS(LOG_READ_STATE), BODY(READ_STATE_OK), .is_safe = true,
+                          .logd = {BUS(LOG_READ_STATE), BODY(READ_STATE_OK),
                                    .check = check_read_state, .wrap = wrap_read_state}},
     [BODY(WATCH)] = {ACCESS_SUB, ABOUT_STREAM_GROUP, .handle = handle_watch},
     [BODY(ES_SUBSCRIBE)] = {ACCESS_SUB, ABOUT_TOPICS, .in_place = handle_es_subscribe},
@@ -134,8 +134,7 @@ static const struct frame_kind kinds[] = {
                        .writes = true},
     [BODY(SETTLE)] = {ACCESS_CONSUME, ABOUT_STREAM_GROUP, .in_place = handle_settle},
     [BODY(PENDING)] = {ACCESS_CONSUME, ABOUT_STREAM_GROUP,
-                       .logd = {BUS(LOG_PENDING), BODY(PENDING_OK), .is_safe = true,
-                                .wrap = wrap_pending}},
+                       .logd = {BUS(LOG_PENDING), BODY(PENDING_OK), .wrap = wrap_pending}},
     [BODY(ENSURE)] = {ACCESS_ENSURE, ABOUT_KIND, .handle = handle_ensure,
                       .is_logged = ensure_is_logged, .has_scope = true},
     [BODY(DELETE)] = {ACCESS_MANAGE, ABOUT_KIND, .handle = handle_delete, .has_scope = true},
@@ -151,7 +150,6 @@ static const struct frame_kind kinds[] = {
                             .logd = {BUS(LOG_DEAD_LETTERS), BODY(DEAD_LETTERS_OK),
                                      .wrap = wrap_dead_letters},
                             .is_logged = dead_letters_is_logged},
-    /* not safe to repeat, as "all" means something else a moment later */
     [BODY(PURGE)] = {ACCESS_MANAGE, ABOUT_STREAM,
                      .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .check = check_purge},
                      .has_scope = true},
@@ -163,7 +161,7 @@ static const struct frame_kind kinds[] = {
     [BODY(COPY)] = {ACCESS_OPERATE, ABOUT_STREAM, .in_place = handle_copy,
                     .is_logged = copy_is_logged},
     [BODY(DEDUP)] = {ACCESS_MANAGE, ABOUT_STREAM,
-                     .logd = {BUS(LOG_DEDUP), BODY(DEDUP_OK), .is_safe = true},
+                     .logd = {BUS(LOG_DEDUP), .answer = BODY(DEDUP_OK)},
                      .is_logged = dedup_is_logged},
     [BODY(VERIFY)] = {ACCESS_OPERATE, ABOUT_NOTHING, .handle = handle_verify},
     [BODY(CLUSTER)] = {ACCESS_OPERATE, ABOUT_NOTHING, .handle = handle_cluster},
@@ -201,7 +199,7 @@ const struct frame_kind *frame_kind_of(const struct frame_view *view)
                                                 .has_scope = true};
     static const struct frame_kind open = {ACCESS_PUB, ABOUT_STREAM, .handle = handle_transact};
     static const struct frame_kind list = {
-        ACCESS_SUB, ABOUT_STREAM, .logd = {BUS(LOG_TRANSACT), BODY(TRANSACT_OK), .is_safe = true}};
+        ACCESS_SUB, ABOUT_STREAM, .logd = {BUS(LOG_TRANSACT), .answer = BODY(TRANSACT_OK)}};
     static const struct frame_kind show_timers = {ACCESS_SUB, ABOUT_STREAM,
                                                   .in_place = handle_timers};
     if (view->field == BODY(TIMERS) && timers_only_asks(timers_view(view->body).op)) {

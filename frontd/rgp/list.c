@@ -408,8 +408,9 @@ static int counts_ask(struct session *self, const struct frame_view *view,
     buf_append(&gathering->asker->keep, buf_span(items->out));
     gathering->asker->number = items->list->parts != 0;
     WALK_EACH (struct upstream, upstream, to_logd_next, logd) {
-        if (upstream_link(upstream) != NULL) {
-            upstream_ask(upstream, gathering_part(gathering, counts_done), &out, COUNTS_TIMEOUT_MS);
+        if (to_logd_is_near(upstream)) {
+            to_logd_ask_briefly(logd, upstream, gathering_part(gathering, counts_done), &out,
+                                COUNTS_TIMEOUT_MS);
         }
     }
     gathering_part_over(gathering);

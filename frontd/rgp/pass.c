@@ -83,9 +83,7 @@ int pass_to_leader(struct session *self, const struct frame_view *view, const st
                    const struct catalog_stream *stream, struct span meta)
 {
     struct request *request = NULL;
-    request_done_fn *done = pass->answer == FRAME__READ_STATE_OK ? pass_state
-                            : pass->is_safe                      ? session_pass_answer
-                                                                 : session_pass_change;
+    request_done_fn *done = pass->answer == FRAME__READ_STATE_OK ? pass_state : session_pass_answer;
     int result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     result = result == 0 ? session_query(self, view, done, &request) : result;
     if (result == 0) {
@@ -95,11 +93,11 @@ int pass_to_leader(struct session *self, const struct frame_view *view, const st
     return result;
 }
 
-/* Returns the logd of this node; NULL if there is no session with it. */
+/* Returns the logd of this node; NULL if it is away. */
 static struct upstream *find_logd(const struct frontd *frontd, uint64_t node)
 {
     WALK_EACH (struct upstream, logd, to_logd_next, frontd->logd) {
-        if (to_logd_node(frontd, logd) == node && upstream_link(logd) != NULL) {
+        if (to_logd_node(frontd, logd) == node && to_logd_is_near(logd)) {
             return logd;
         }
     }
@@ -122,7 +120,8 @@ int pass_to_node(struct session *self, const struct frame_view *view, uint32_t n
                                          : ERR_AGAIN;
     if (result == 0) {
         request->answer = answer;
-        upstream_ask(logd, request, out, frontd->settings->request_timeout_ms);
+        request->skips_absent = true;
+        to_logd_ask_node(frontd->logd, logd, request, out);
     }
     return result;
 }

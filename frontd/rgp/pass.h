@@ -16,7 +16,6 @@ struct pass {
     uint16_t type;   /* of the request on the bus */
     uint32_t answer; /* the field of Frame in which the client gets the reply */
     /* The rest is for logd, and optional. */
-    bool is_safe; /* to repeat: see session_pass_reply */
     /* Check the request before its stream is looked up. Returns 0 or FRAME_ANSWERED. */
     int (*check)(struct session *self, const struct frame_view *view, const Railgun__Frame *frame);
     pass_wrap_fn *wrap; /* NULL: logd gets the client's message */

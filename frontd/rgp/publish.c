@@ -183,7 +183,7 @@ static void publish_done(struct request *request, enum bus_outcome outcome,
                          const struct bus_message *reply)
 {
     struct session *session = request->session;
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_PUBLISH_OK, true);
+    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_PUBLISH_OK);
     if (session != NULL && outcome == BUS_OK && reply->status == ERR_PROTOCOL) {
         /* the batch was malformed: close, as for any malformed frame */
         conn_finish(session->conn);

@@ -28,7 +28,6 @@ static void read_send(struct request *request, const struct catalog_stream *stre
                       uint32_t wait_ms)
 {
     request->done = read_done;
-    buf_reset(&request->meta);
     to_logd_ask(request->frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_READ, stream,
                 buf_span(&request->keep), wait_ms);
 }
@@ -39,6 +38,7 @@ static void read_resume(struct request *request)
     const struct catalog_stream *stream =
         catalog_find_stream_id(request->frontd->catalog, read.stream_id);
     if (request->session != NULL && stream != NULL) {
+        request->deadline_ms = 0; /* the wait for room does not count */
         read_send(request, stream, read.wait_ms);
         return;
     }
@@ -81,7 +81,7 @@ static void read_done(struct request *request, enum bus_outcome outcome,
         }
         return;
     }
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_READ_OK, false);
+    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_READ_OK);
 }
 
 /* How large the page may be: as large as the client asks for, but at most half of a frame and half

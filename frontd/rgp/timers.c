@@ -172,7 +172,7 @@ static void publish_done(struct request *request, enum bus_outcome outcome,
                          const struct bus_message *reply)
 {
     if (request->session == NULL || outcome != BUS_OK || reply->status != 0) {
-        session_pass_change(request, outcome, reply);
+        session_pass_answer(request, outcome, reply);
         return;
     }
     struct view_list infos = publish_ok_view(reply->meta).timers;
@@ -301,7 +301,7 @@ static int find_table(struct session *self, const struct frame_view *view, struc
 
 int handle_timers(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    static const struct pass show = {BUS(LOG_TIMERS), FRAME__TIMERS_OK, .is_safe = true};
+    static const struct pass show = {BUS(LOG_TIMERS), .answer = FRAME__TIMERS_OK};
     const struct catalog_stream *table = NULL;
     struct timers_view ask;
     if (timers_view_check(view->body, &ask) != 0 || batch_is_packed(ask.batch)) {

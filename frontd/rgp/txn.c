@@ -121,7 +121,7 @@ static int txn_pass(struct session *self, const struct frame_view *view, struct 
         result = check_target(self, view, &output, meta);
         self->output_at_fault = 0;
     }
-    result = result == 0 ? session_query(self, view, session_pass_change, &request) : result;
+    result = result == 0 ? session_query(self, view, session_pass_answer, &request) : result;
     if (result != 0) {
         return result;
     }
@@ -186,7 +186,7 @@ int handle_transact(struct session *self, const struct frame_view *view,
                     const Railgun__Frame *frame)
 {
     static const struct pass pass = {RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT,
-                                     RAILGUN__FRAME__BODY_TRANSACT_OK, .is_safe = true};
+                                     .answer = RAILGUN__FRAME__BODY_TRANSACT_OK};
     int result = transact_admit(self, view);
     if (result == 0 && frame->transact->stream == NULL && (self->who.verbs & ACCESS_OPERATE) != 0) {
         /* The table of transactions has only the IDs of streams. */

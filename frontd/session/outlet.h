@@ -48,6 +48,8 @@ struct outlet {
     bool batches_messages;
     /* The gateway checks whose a direct reply is (SIEVE_AMQP_REPLIES), so it may receive them. */
     bool checks_direct_replies;
+    /* A client of this protocol closes its connection when it stops waiting for an answer. */
+    bool closes_when_it_gives_up;
     uint32_t message_bytes_max; /* of its ephemeral messages; 0: the setting for records */
     /* The words with which all keys begin that a new subscription wants. May be NULL. */
     struct span (*key_start)(const struct session *session, uint32_t channel);

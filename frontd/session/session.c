@@ -207,12 +207,12 @@ static void session_send_no_answer(struct request *request, enum bus_outcome out
 }
 
 void session_pass_reply(struct request *request, enum bus_outcome outcome,
-                        const struct bus_message *reply, uint32_t field, bool changes_something)
+                        const struct bus_message *reply, uint32_t field)
 {
     struct session *self = request->session;
-    request->error = outcome == BUS_OK                             ? reply->status
-                     : outcome == BUS_UNKNOWN && changes_something ? ERR_TIMEOUT
-                                                                   : ERR_NO_QUORUM;
+    request->error = outcome == BUS_OK                                ? reply->status
+                     : outcome == BUS_UNKNOWN && !request->only_reads ? ERR_TIMEOUT
+                                                                      : ERR_NO_QUORUM;
     if (self == NULL) {
         return;
     }
@@ -233,16 +233,10 @@ void session_pass_reply(struct request *request, enum bus_outcome outcome,
     }
 }
 
-void session_pass_change(struct request *self, enum bus_outcome outcome,
-                         const struct bus_message *reply)
-{
-    session_pass_reply(self, outcome, reply, self->answer, true);
-}
-
 void session_pass_answer(struct request *self, enum bus_outcome outcome,
                          const struct bus_message *reply)
 {
-    session_pass_reply(self, outcome, reply, self->answer, false);
+    session_pass_reply(self, outcome, reply, self->answer);
 }
 
 /* --- requests --- */
@@ -286,6 +280,8 @@ int session_request(struct session *self, const struct frame_view *view, request
     }
     struct request *request = frontd_request_new(self->frontd, done);
     request->session = self;
+    request->client = self->publisher;
+    request->outlives_client = session_is_marked(self, view->corr, SESSION_CORR_OWN);
     request->channel = view->channel;
     request->corr = view->corr;
     request->may_miss_group = self->wait.has_failed;

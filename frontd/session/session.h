@@ -226,13 +226,10 @@ void session_fail_request(struct request *request, int error, const char *detail
 /* Answer the client, if it is still there, with the outcome of a request. If the reply is a
  * success, the client gets its meta as the message `field`. If the reply is an Error, the client
  * gets this Error. Without a reply, the client gets the Error TIMEOUT if the outcome is unknown, or
- * NO_QUORUM if nothing was done. `changes_something` is false for requests that are safe to repeat:
- * without a reply, they always get NO_QUORUM. */
+ * NO_QUORUM if nothing was done or the request only reads. */
 void session_pass_reply(struct request *request, enum bus_outcome outcome,
-                        const struct bus_message *reply, uint32_t field, bool changes_something);
-/* session_pass_reply as the message request->answer: for a change, and for a request that is safe
- * to repeat. */
-request_done_fn session_pass_change;
+                        const struct bus_message *reply, uint32_t field);
+/* session_pass_reply as the message request->answer. */
 request_done_fn session_pass_answer;
 
 /* --- requests --- */

@@ -156,8 +156,7 @@ static void attach_opened(struct channel *channel, struct span meta)
 }
 
 /* There was no answer: logd may or may not have made the consumer a member. */
-static void attach_unanswered(struct channel *channel, struct upstream *logd,
-                              enum bus_outcome outcome)
+static void attach_unanswered(struct channel *channel, struct upstream *logd)
 {
     struct frontd *frontd = channel->session->frontd;
     if (channel->sm.state == CHANNEL_REATTACHING) {
@@ -165,14 +164,8 @@ static void attach_unanswered(struct channel *channel, struct upstream *logd,
         channels_retry_later(frontd->channels);
         return;
     }
-    bool is_late =
-        loop_now_ms(frontd->loop) >= channel->since_ms + frontd->settings->request_timeout_ms;
-    if (outcome == BUS_FAILED || is_late) {
-        channel_detach(frontd, logd, channel->consumer, false);
-        attach_refuse(channel, ERR_NO_QUORUM, "no answer from logd");
-        return;
-    }
-    channel_attach(channel); /* the member ended with the session, so asking again is safe */
+    channel_detach(frontd, logd, channel->consumer, false);
+    attach_refuse(channel, ERR_NO_QUORUM, "no answer from logd");
 }
 
 static void attach_error(struct channel *channel, const struct bus_message *reply)
@@ -216,7 +209,7 @@ static void attach_done(struct request *request, enum bus_outcome outcome,
     } else if (outcome == BUS_OK) {
         attach_error(channel, reply);
     } else {
-        attach_unanswered(channel, request->upstream, outcome);
+        attach_unanswered(channel, request->upstream);
     }
 }
 
@@ -279,7 +272,6 @@ void channel_attach(struct channel *self)
         attach_refuse(self, result, result == ERR_DENIED ? PUSH_REFUSAL : NULL);
         return;
     }
-    bool is_first = self->corr != 0;
     if (self->sm.state == CHANNEL_ENSURING) {
         sm_move(&self->sm, CHANNEL_ATTACHING);
     } else if (self->sm.state == CHANNEL_LOST) {
@@ -294,7 +286,6 @@ void channel_attach(struct channel *self)
     struct request *request = frontd_request_new(frontd, attach_done);
     request->consumer = self->consumer;
     request->number = ++self->attach_serial;
-    request->is_session_bound = !is_first;
     to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, stream, buf_span(&meta),
                 0);
 }

@@ -20,7 +20,6 @@
  * ENSURING     If the group does not exist, raftd creates it, and the channel waits until the
  *              catalogue shows it (rgp/consume.c).
  * ATTACHING    logd is making the consumer a member (attach.c). The client waits for ConsumeOk.
- *              A request that gets lost is repeated until the request timeout.
  * OPEN         Deliveries arrive (deliver.c), and new credit goes to logd (credit.h, pull.h).
  * LOST         logd is gone or leads no more. The consumer tries to keep its messages (comeback.h).
  *              A DRAINING channel gets here, too, and repeats its Cancel later.

@@ -37,6 +37,7 @@ enum {
 struct to_logd {
     struct frontd *frontd;
     struct upstream **all; /* the first one is on our own node */
+    struct line **lines;   /* for each logd: the requests that are about no stream */
     size_t count;
     struct reach *reach;
     struct majority *majority;
@@ -50,12 +51,10 @@ struct publishing {
     struct request *request;
     request_done_fn *done; /* these two were the request's */
     void *ud;
-    uint64_t until_ms;
     uint64_t move_cost;
     uint32_t home;
     bool is_replicated;
     bool is_again;
-    struct leaders_origin origin;
     struct buf meta; /* while it waits; the request then has the batch */
 };
 
@@ -91,6 +90,9 @@ static struct upstream *to_logd_add(struct to_logd *self)
         .ud = frontd,
     });
     self->all = mem_resize(self->all, self->count + 1, sizeof(struct upstream *));
+    self->lines = mem_resize(self->lines, self->count + 1, sizeof(struct line *));
+    self->lines[self->count] = MEM_NEW(struct line);
+    line_init(self->lines[self->count], logd);
     self->all[self->count++] = logd;
     return logd;
 }
@@ -123,10 +125,13 @@ void to_logd_destroy(struct to_logd **self)
         return;
     }
     for (size_t i = 0; i < logd->count; i++) {
+        line_release(logd->lines[i]);
+        mem_free(logd->lines[i]);
         upstream_destroy(&logd->all[i]);
     }
     wheel_cancel(loop_wheel(logd->frontd->loop), &logd->pacer_timer);
     pacer_destroy(&logd->pacer);
+    mem_free(logd->lines);
     mem_free(logd->all);
     mem_free(logd);
 }
@@ -235,7 +240,7 @@ bool to_logd_is_linked(const struct to_logd *self)
 
 bool to_logd_has_room(struct to_logd *self)
 {
-    return upstream_has_room(self->all[0]);
+    return upstream_has_room(self->all[0]) && lines_have_room(self->frontd->lines);
 }
 
 bool to_logd_reaches(const struct to_logd *self, const struct catalog_stream *stream)
@@ -292,6 +297,13 @@ int to_logd_refuse(struct session *session, const struct frame_view *view,
                         "the stream does not answer, and too many requests wait for it");
 }
 
+static struct line *line_of(struct to_logd *self, uint64_t log_group, bool is_replicated,
+                            uint32_t home)
+{
+    return leaders_line(self->frontd->leaders, log_group,
+                        is_replicated ? NULL : to_logd_at(self, home));
+}
+
 /* --- publishes --- */
 
 static void publishing_done(struct request *request, enum bus_outcome outcome,
@@ -314,49 +326,27 @@ static void publishing_done(struct request *request, enum bus_outcome outcome,
     request->done(request, outcome, reply);
 }
 
-static void publishing_send(const struct publishing *self, struct buf *meta,
+static void publishing_send(const struct publishing *self, struct span meta,
                             const struct slice *batch)
 {
     const struct frontd *frontd = self->request->frontd;
-    uint64_t timeout_ms = self->until_ms - loop_now_ms(frontd->loop);
-    bool is_led = self->is_replicated || was_elected(frontd->logd, self->paced.stream);
-    if (!is_led && self->origin.number != 0) {
-        /* A stream with one replica has no use for this yet. But it may have more replicas when the
-         * client sends the publish again. */
-        leaders_put_origin(meta, self->origin);
-    }
     struct bus_outgoing out = {
         .type = RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH,
         .subject = self->paced.stream,
-        .meta = buf_span(meta),
+        .meta = meta,
         .body = *batch,
     };
     loop_expect_pause(frontd->loop);
-    if (is_led) {
-        leaders_publish(frontd->leaders, self->request, &out, self->origin, timeout_ms);
-    } else {
-        upstream_ask(to_logd_at(frontd->logd, self->home), self->request, &out, timeout_ms);
-    }
+    line_ask(line_of(frontd->logd, out.subject, self->is_replicated, self->home), self->request,
+             &out, 0);
 }
 
-/* A late publish is not sent: its client may have stored it through another node long ago. */
 static void publishing_send_waiting(struct paced *publish)
 {
     struct publishing *self = LIST_ENTRY(publish, struct publishing, paced);
-    struct request *request = self->request;
-    struct buf meta = self->meta;
-    struct slice batch = request->body;
-    request->body = (struct slice){0};
-    if (loop_now_ms(request->frontd->loop) < self->until_ms) {
-        publishing_send(self, &meta, &batch);
-    } else {
-        if (!self->is_replicated) { /* the error names it */
-            request->upstream = to_logd_known(request->frontd->logd, self->home);
-        }
-        publishing_done(request, BUS_FAILED, NULL);
-        frontd_request_end(request->frontd, request);
-    }
-    buf_release(&meta);
+    struct slice batch = self->request->body;
+    publishing_send(self, buf_span(&self->meta), &batch);
+    buf_release(&self->meta);
     slice_release(&batch);
 }
 
@@ -399,18 +389,19 @@ static void publishing_begin(struct request *request, const struct catalog_strea
         .request = request,
         .done = request->done,
         .ud = request->ud,
-        .until_ms = loop_now_ms(frontd->loop) + frontd->settings->request_timeout_ms,
         .move_cost = session != NULL ? moves_spend(session, batch->bytes.size) : 0,
         .home = stream->home,
         .is_replicated = stream->is_replicated,
         .is_again = publish->again,
-        .origin = {publish->producer, publish->number, publish->oldest},
     };
     request->done = publishing_done;
     request->ud = self;
+    /* Its frame may have waited long for room, and many clients never send a publish again. */
+    request->arrived_ms = loop_now_ms(frontd->loop);
+    request->deadline_ms = request->arrived_ms + frontd->settings->request_timeout_ms;
     if (pacer_add(logd->pacer, &self->paced, path_of(logd, stream), loop_now_us(frontd->loop),
                   clock_real_us())) {
-        publishing_send(self, meta, batch);
+        publishing_send(self, buf_span(meta), batch);
         return;
     }
     buf_append(&self->meta, buf_span(meta));
@@ -454,6 +445,11 @@ void to_logd_publish(struct to_logd *self, struct request *request,
                .relayed =
                    request->session != NULL && moves_is_relay(request->session, request->corr),
                .tells_timers = request->answer == FRAME__TIMERS_OK);
+    request->has_own_number = publish->producer != 0 && publish->number != 0;
+    if (request->has_own_number) {
+        VIEW_WRITE(meta, log_publish, WITH(producer, publish->producer),
+                   WITH(number, publish->number), WITH(oldest, publish->oldest));
+    }
     if (has_shares(self, stream)) {
         shares_take(self->frontd->shares, request, stream, SHARE_PUBLISHES, batch->bytes.size);
     }
@@ -476,21 +472,9 @@ void to_logd_flush(const struct session *session)
 
 /* --- other requests --- */
 
-/* May this request be sent twice without harm? */
-static bool is_safe(uint16_t type)
-{
-    return type == RAILGUN__BUS_TYPE__BUS_LOG_READ || type == RAILGUN__BUS_TYPE__BUS_LOG_ATTACH ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_READ_STATE ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_PENDING ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_TIMERS || type == RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT;
-}
-
 void to_logd_send(struct to_logd *self, struct request *request,
                   const struct catalog_stream *stream, struct bus_outgoing *out, uint64_t wait_ms)
 {
-    uint64_t timeout_ms = self->frontd->settings->request_timeout_ms + wait_ms;
     out->subject = stream->log_group;
     if (request->session != NULL) { /* only a read may pass publishes, and only to other streams */
         bool is_read = out->type == RAILGUN__BUS_TYPE__BUS_LOG_READ;
@@ -502,11 +486,8 @@ void to_logd_send(struct to_logd *self, struct request *request,
         shares_take(self->frontd->shares, request, stream, SHARE_QUESTIONS,
                     out->meta.size + out->body.bytes.size);
     }
-    if (has_leader(self, stream)) {
-        leaders_ask(self->frontd->leaders, request, out, timeout_ms, is_safe(out->type));
-    } else {
-        upstream_ask(to_logd_at(self, stream->home), request, out, timeout_ms);
-    }
+    line_ask(line_of(self, stream->log_group, stream->is_replicated, stream->home), request, out,
+             wait_ms);
 }
 
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
@@ -514,6 +495,25 @@ void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
 {
     to_logd_send(self, request, stream, &(struct bus_outgoing){.type = type, .meta = meta},
                  wait_ms);
+}
+
+void to_logd_ask_node(struct to_logd *self, const struct upstream *logd, struct request *request,
+                      const struct bus_outgoing *out)
+{
+    size_t index = 0;
+    while (self->all[index] != logd) {
+        index++;
+    }
+    line_ask(self->lines[index], request, out, 0);
+}
+
+void to_logd_ask_briefly(struct to_logd *self, const struct upstream *logd, struct request *request,
+                         const struct bus_outgoing *out, uint64_t timeout_ms)
+{
+    request->skips_absent = true;
+    request->arrived_ms = loop_now_ms(self->frontd->loop);
+    request->deadline_ms = request->arrived_ms + timeout_ms;
+    to_logd_ask_node(self, logd, request, out);
 }
 
 /* --- links --- */

@@ -12,7 +12,7 @@
 
 #include "frontd/catalog/catalog.h"
 #include "frontd/base/frontd.h"
-#include "frontd/base/upstream.h"
+#include "frontd/base/line.h"
 #include "frontd/session/session.h"
 #include "frontd/session/shares.h"
 #include "frontd/stream/reach.h"
@@ -69,13 +69,25 @@ void to_logd_publish(struct to_logd *self, struct request *request,
 void to_logd_flush(const struct session *session);
 /* The memory of all publishes that wait for their turn. */
 uint64_t to_logd_waiting_bytes(const struct to_logd *self);
-/* Takes the request, which changes nothing or may be repeated. `wait_ms` is added to the request
- * timeout. */
+/* Ask the logd that serves the stream, as line_ask does. */
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
                  const struct catalog_stream *stream, struct span meta, uint64_t wait_ms);
 /* The same for a request with a body. Sets out->subject. */
 void to_logd_send(struct to_logd *self, struct request *request,
                   const struct catalog_stream *stream, struct bus_outgoing *out, uint64_t wait_ms);
+
+/* The same for one logd, whatever it leads. */
+void to_logd_ask_node(struct to_logd *self, const struct upstream *logd, struct request *request,
+                      const struct bus_outgoing *out);
+/* The same for a question that can do without this logd's answer. It fails after `timeout_ms`, or
+ * as soon as to_logd_is_near is false. */
+void to_logd_ask_briefly(struct to_logd *self, const struct upstream *logd, struct request *request,
+                         const struct bus_outgoing *out, uint64_t timeout_ms);
+/* Is there a session with this logd, or may one begin in a moment? */
+static inline bool to_logd_is_near(const struct upstream *logd)
+{
+    return upstream_is_near(logd, LINE_RETURN_MS);
+}
 
 /* Handle bus events about a link to a logd. */
 bool to_logd_on_up(struct to_logd *self, struct bus_link *link); /* false: not a logd's link */

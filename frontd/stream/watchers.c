@@ -72,12 +72,16 @@ bool watchers_is_empty(const struct watchers *self)
     return list_is_empty(&self->all);
 }
 
+static void unwatch(struct frontd *frontd, struct upstream *logd, uint64_t number)
+{
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_UNWATCH, .subject = number};
+    upstream_tell(logd, frontd_request_new(frontd, NULL), &out);
+}
+
 static void watcher_remove(struct watchers *self, struct watcher *watcher)
 {
     WALK_EACH (struct upstream, logd, to_logd_next, self->frontd->logd) {
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_UNWATCH,
-                                   .subject = watcher->number};
-        upstream_tell(logd, frontd_request_new(self->frontd, NULL), &out);
+        unwatch(self->frontd, logd, watcher->number);
     }
     list_remove(&watcher->node);
     buf_release(&watcher->watch);
@@ -90,10 +94,14 @@ static void watch_done(struct request *request, enum bus_outcome outcome,
     struct watchers *self = request->frontd->watchers;
     struct watcher *watcher = watchers_find_number(self, request->consumer);
     if (watcher == NULL) {
-        return; /* the watch was cancelled while logd was asked */
+        /* The watch was cancelled while logd was asked. A repeat may have followed the Unwatch. */
+        if (outcome == BUS_OK && reply->status == 0) {
+            unwatch(request->frontd, request->upstream, request->consumer);
+        }
+        return;
     }
     watcher->is_open = outcome == BUS_OK && reply->status == 0;
-    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_WATCH_OK, false);
+    session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_WATCH_OK);
     if (!watcher->is_open) {
         watcher_remove(self, watcher);
     }
@@ -115,7 +123,11 @@ static void watcher_ask(const struct watcher *self, struct request *request, str
                                .subject = self->number,
                                .meta = buf_span(&self->watch)};
     request->consumer = self->number;
-    upstream_ask(logd, request, &out, request->frontd->settings->request_timeout_ms);
+    if (request->is_session_bound) { /* watchers_logd_up asks again in the next session */
+        upstream_ask(logd, request, &out, request->frontd->settings->request_timeout_ms);
+    } else {
+        to_logd_ask_node(request->frontd->logd, logd, request, &out);
+    }
 }
 
 int watchers_open(struct watchers *self, struct session *session, const struct frame_view *view)

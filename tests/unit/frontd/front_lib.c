@@ -622,10 +622,34 @@ static void fake_down(void *ud, struct bus_link *link)
     fake->link = NULL;
 }
 
+static bool fake_leaves_to_test(struct fake *fake, const struct bus_message *message)
+{
+    bool is_publish = message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
+    if (!fake->is_manual || (!is_publish && message->type != RAILGUN__BUS_TYPE__BUS_LOG_PURGE &&
+                             message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL &&
+                             message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO &&
+                             message->type != RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE)) {
+        return false;
+    }
+    ck_assert_uint_lt(fake->asked_count, sizeof(fake->asked) / sizeof(fake->asked[0]));
+    fake->asked[fake->asked_count++] = (struct fake_request){
+        .type = message->type,
+        .ticket = message->ticket,
+        .body_size = message->body.bytes.size,
+        .expires = message->deadline_ms != 0,
+        .stamp = stamp_read(message->meta),
+        .number = is_publish ? pb_find_varint(message->meta, LOG_PUBLISH__NUMBER) : 0,
+    };
+    return true;
+}
+
 static void fake_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
     struct fake *fake = ud;
     (void) link;
+    if (fake_leaves_to_test(fake, message)) {
+        return;
+    }
     if (fake == &fake->front->raftd) {
         raftd_message(fake->front, message);
     } else {

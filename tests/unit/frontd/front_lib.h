@@ -13,10 +13,21 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/stamp.h"
 
 struct front;
 
 /* --- fakes --- */
+
+/* A request that a fake has left to the test. */
+struct fake_request {
+    uint16_t type;
+    uint64_t ticket;
+    size_t body_size;
+    bool expires;
+    struct stamp stamp;
+    uint64_t number; /* of a publish */
+};
 
 struct fake {
     struct front *front;
@@ -24,6 +35,9 @@ struct fake {
     struct bus *bus;       /* NULL: not running */
     struct bus_link *link; /* the link to frontd */
     unsigned ups;
+    bool is_manual; /* the test answers publishes, purges, deletions and requests about groups */
+    struct fake_request asked[32];
+    unsigned asked_count;
 };
 
 /* The messages that logd received: the last one of each kind, and requests that are still open. */

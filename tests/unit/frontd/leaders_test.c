@@ -162,8 +162,11 @@ TEST_WITH(client, a_late_refusal_by_a_former_leader_stops_nothing)
     front->hold_purges = false;
     lead(front, 1, true);
     lead(front, 2, false);
-    client_publish(client, "orders", 2, 1, 10);
-    expect_stored(client, 2);
+    struct client other; /* the purge holds back the publishes of its own connection */
+    client_open(&other, front);
+    client_publish(&other, "orders", 2, 1, 10);
+    expect_stored(&other, 2);
+    client_close(&other);
     ck_assert_int_eq(
         bus_reply_error(front->logd.bus, front->seen.purge_ticket, ERR_NOT_LEADER, NULL), 0);
     Railgun__Frame *frame = client_expect(client, BODY(PURGE_OK), 1);

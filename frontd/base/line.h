@@ -1,0 +1,65 @@
+/* line: the open requests for one destination, such as a stream's leader or the catalogue. A line
+ * sends its requests in order, and repeats each request after a temporary fault until its deadline.
+ * No caller needs a loop of its own. docs/internals/requests.md explains the whole mechanism.
+ *
+ * A request's `done` gets one of these outcomes:
+ * - BUS_OK with a result or a final refusal. If the daemon refused until the deadline, the status
+ *   is NO_QUORUM or OVERLOADED; it is TIMEOUT if an earlier attempt of a change may have acted.
+ * - BUS_FAILED: no attempt has acted.
+ * - BUS_UNKNOWN: an attempt got no answer. */
+#ifndef FRONTD_BASE_LINE_H
+#define FRONTD_BASE_LINE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/hash.h"
+#include "common/base/list.h"
+#include "common/bus/bus.h"
+
+#include "frontd/base/frontd.h"
+#include "frontd/base/upstream.h"
+
+/* A request with `skips_absent` waits at most this long for a daemon that was lost. */
+enum { LINE_RETURN_MS = 1000 };
+
+struct line {
+    struct upstream *target; /* NULL: it is not known */
+    uint64_t term;           /* of the newest known leader; 0: the target is not elected */
+    /* Only for line.c: */
+    struct list requests;    /* in the order of sending */
+    struct list numbered;    /* those that have a number, in the order of their numbers */
+    struct list of_busy;     /* linked while some requests are not at the daemon */
+    struct hash64 *blockers; /* by client: the change for which its later requests wait; or NULL */
+};
+
+/* Is it certain that the request's client still waits for the answer? */
+typedef bool lines_is_awaited_fn(const struct request *request);
+
+/* What all lines of a frontd share. */
+struct lines *lines_new(struct frontd *frontd, lines_is_awaited_fn *is_awaited);
+/* The catalogue has changed. `has_stamps`: it has level 7, so all daemons recognise repeats. */
+void lines_follow_catalog(struct lines *self, uint64_t revision, bool has_stamps);
+/* A session with a daemon has ended: queue its requests for the next session, in their order. */
+void lines_on_down(struct lines *self);
+/* May clients send more requests? If not, frontd_retry is called later. */
+bool lines_have_room(struct lines *self);
+/* The requests that wait for a leader, or for their next attempt. */
+uint64_t lines_waiting_count(const struct lines *self);
+
+void line_init(struct line *self, struct upstream *target);
+/* End the open requests with BUS_FAILED or BUS_UNKNOWN. */
+void line_release(struct line *self);
+bool line_is_idle(const struct line *self);
+
+/* Send to this daemon from now on; NULL: let the requests wait. The new target also gets the
+ * requests that the former one has not answered. */
+void line_aim(struct line *self, struct upstream *target, uint64_t term);
+
+/* Takes the request, and calls its `done` once, after this call has returned. A request without
+ * `deadline_ms` gets the request timeout. `wait_ms` is added to the deadline. A publish needs
+ * `has_own_number` if its meta has a producer and a number. */
+void line_ask(struct line *self, struct request *request, const struct bus_outgoing *out,
+              uint64_t wait_ms);
+
+#endif
