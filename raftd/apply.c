@@ -8,6 +8,7 @@
 #include "common/store/steady.h"
 #include "common/wire/catalog.view.h"
 #include "raftd/base/barrier.h"
+#include "raftd/base/changes.h"
 #include "raftd/base/level.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/to_leader.h"
@@ -134,10 +135,13 @@ static void raftd_on_apply(void *ud, uint64_t index, struct span command)
     if (self->watch != NULL) {
         watch_seal(self->watch);
     }
+    if (self->changes != NULL) {
+        changes_note_command(self->changes, index, command);
+    }
     uint64_t ticket;
     if (self->asks != NULL && asks_take(self->asks, index, &ticket) &&
         !room_maker_take(self->room_maker, ticket, command, &outcome)) {
-        handle_outcome(self, ticket, &outcome);
+        handle_applied(self, ticket, &outcome);
         (*self->commands)++;
     }
     if (self->reaper != NULL && outcome.command == CATALOG_REAP &&
@@ -188,6 +192,7 @@ static void raftd_on_follow(void *ud, uint32_t leader)
     struct raftd *self = (struct raftd *) ud;
     log_info("the leader of the catalogue has changed", "node=%" PRIu32, leader);
     leader_set(self->leader, leader, false);
+    changes_resign(self->changes);
     barrier_give_up(self->barrier);
     survey_look(self->survey);
     joining_end(self->joining);
@@ -202,8 +207,7 @@ static void raftd_forget_asks(struct raftd *self, uint64_t first, uint64_t last)
     while (asks_take_any(self->asks, first, last, &ticket)) {
         /* the token is not sent to anybody */
         (void) joining_token(self->joining, ticket, &token);
-        /* the sender may be gone */
-        (void) bus_reply_error(raftd_bus(self), ticket, ERR_TIMEOUT, NULL);
+        handle_refuse(self, ticket, ERR_TIMEOUT, NULL);
     }
 }
 
@@ -256,6 +260,8 @@ void raftd_take_copy(struct raftd *self, struct span copy)
     if (first_us != 0) {
         steady_begin_at(self->steady, first_us); /* the copy does not tell the time */
     }
+    changes_note_load(self->changes, catalog_revision(self->parts.catalog),
+                      catalog_mode(self->parts.catalog)->set_back.revision != 0);
     raftd_forget_asks(self, 0, catalog_revision(self->parts.catalog));
     watch_restart(self->watch);
     raftd_save(self);

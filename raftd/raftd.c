@@ -12,6 +12,7 @@
 #include "common/run/turns.h"
 #include "common/store/small_disk.h"
 #include "common/store/steady.h"
+#include "raftd/base/changes.h"
 #include "raftd/base/level.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/barrier.h"
@@ -107,6 +108,7 @@ static void raftd_stop(void *ud)
     owner_destroy(&self->owner);
     watch_destroy(&self->watch);
     asks_destroy(&self->asks);
+    changes_destroy(&self->changes);
     steady_close(&self->steady);
     catalog_release_cancel(&self->release);
     recovery_release(&self->parts);
@@ -253,6 +255,7 @@ static int raftd_open(struct raftd *self)
         return error;
     }
     self->asks = asks_new();
+    raftd_open_changes(self);
     self->watch = watch_new(self->parts.catalog, raftd_send_changes, self);
     error = raftd_open_log(self);
     if (error != 0) {

@@ -20,6 +20,7 @@ struct waiting {
     uint16_t type;
     uint64_t subject;
     uint64_t ticket;
+    uint64_t deadline_ms;
     struct buf meta;
 };
 
@@ -36,6 +37,7 @@ static void waiting_pass(struct barrier *self, struct waiting *waiting, bool is_
                                   .subject = waiting->subject,
                                   .meta = buf_span(&waiting->meta),
                                   .ticket = waiting->ticket,
+                                  .deadline_ms = waiting->deadline_ms,
                                   .is_request = true};
     list_remove(&waiting->link);
     self->pass(self->ud, &request, is_confirmed);
@@ -78,7 +80,8 @@ void barrier_enter(struct barrier *self, struct replica *replica, struct bus_mes
     *waiting = (struct waiting){.round = round,
                                 .type = request->type,
                                 .subject = request->subject,
-                                .ticket = request->ticket};
+                                .ticket = request->ticket,
+                                .deadline_ms = request->deadline_ms};
     buf_append(&waiting->meta, request->meta);
     list_push_back(&self->waiting, &waiting->link);
 }

@@ -18,8 +18,10 @@ struct raftd {
     struct catalog_release release;
     struct watch *watch;
     struct asks *asks;
-    uint64_t proposed_index;        /* of the command that was proposed last */
-    struct wheel_timer level_timer; /* runs while the level is old */
+    struct changes *changes;
+    struct wheel_timer answer_timer; /* runs while answers wait to be logged */
+    uint64_t proposed_index;         /* of the command that was proposed last */
+    struct wheel_timer level_timer;  /* runs while the level is old */
     struct barrier *barrier;
     struct steady *steady;
     bool has_replayed_deletion; /* at the start, before the clock was open */
@@ -51,6 +53,8 @@ struct raftd {
     bool is_failed;              /* a write to the log has failed */
 };
 
+/* Create `changes`, after the catalogue was loaded. */
+void raftd_open_changes(struct raftd *self);
 /* Let the daemons of this node connect. Returns 0, or an error that has been logged. */
 int raftd_bind(struct raftd *self);
 

@@ -6,10 +6,12 @@
 #include "common/base/err.h"
 #include "common/run/log.h"
 #include "common/store/steady.h"
+#include "raftd/base/changes.h"
 #include "raftd/base/core.h"
 #include "raftd/base/level.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/to_leader.h"
+#include "raftd/catalog/replies.h"
 
 struct bus *raftd_bus(struct raftd *self)
 {
@@ -143,8 +145,19 @@ int raftd_bind(struct raftd *self)
 
 bool raftd_reply(struct raftd *self, uint64_t ticket, Railgun__BusType type, struct span meta)
 {
-    struct bus_outgoing out = {.type = (uint16_t) type, .meta = meta};
-    return bus_reply(raftd_bus(self), ticket, &out) == 0;
+    return changes_answer(self->changes, ticket, &(struct result){.type = type, .reply = meta});
+}
+
+void raftd_pass_on(struct raftd *self, const struct bus_message *message)
+{
+    if (changes_let_go(self->changes, message->ticket)) {
+        leader_pass_later(self->leader, message);
+    }
+}
+
+struct changes *raftd_changes(const struct raftd *self)
+{
+    return self->changes;
 }
 
 /* --- proposing --- */
@@ -156,7 +169,7 @@ struct steady *raftd_steady(struct raftd *self)
 
 bool raftd_log_takes(const struct raftd *self, size_t bytes)
 {
-    enum { HEAD_BYTES = 32 }; /* its times, and the field's number and length */
+    enum { HEAD_BYTES = 40 + STAMP_SIZE_MAX }; /* its times and stamp, and the fields' heads */
     return journal_takes(catalog_log_journal(self->parts.log), bytes + HEAD_BYTES);
 }
 
@@ -203,18 +216,69 @@ int raftd_propose_own(struct raftd *self, Railgun__CatalogCommand *command)
 bool raftd_propose(struct raftd *self, Railgun__CatalogCommand *command, uint64_t ticket,
                    struct span key)
 {
+    return changes_propose(self->changes, ticket, command, key);
+}
+
+/* --- what `changes` calls --- */
+
+static uint64_t on_now_ms(void *ud)
+{
+    (void) ud;
+    return bus_clock_ms();
+}
+
+static uint64_t on_last_index(void *ud)
+{
+    return catalog_log_last_index(((struct raftd *) ud)->parts.log);
+}
+
+static bool on_is_pending(void *ud, struct span key)
+{
+    return raftd_is_pending(ud, key);
+}
+
+static int on_propose(void *ud, Railgun__CatalogCommand *command, uint64_t ticket, struct span key)
+{
+    struct raftd *self = ud;
     int error = asks_is_full(self->asks) ? ERR_OVERLOADED : raftd_log(self, command);
     if (error == 0) {
         asks_add(self->asks, self->proposed_index, ticket, key);
-        return true;
     }
-    if (error == ERR_NOT_LEADER) {
-        error = ERR_NO_QUORUM; /* this node was the leader until a moment ago */
-    } else if (error == ERR_AGAIN || error == ERR_NO_MEMORY) {
-        error = ERR_OVERLOADED; /* tells the sender that nothing was done, and to try again */
-    } else if (error == ERR_POISONED) {
-        error = ERR_READ_ONLY;
+    if (error == ERR_AGAIN || error == ERR_NO_MEMORY) {
+        return ERR_OVERLOADED; /* tells the sender that nothing was done, and to try again */
     }
-    (void) bus_reply_error(raftd_bus(self), ticket, error, NULL); /* the sender may be gone */
-    return false;
+    return error == ERR_POISONED ? ERR_READ_ONLY : error;
+}
+
+static bool on_reply(void *ud, uint64_t ticket, const struct result *result)
+{
+    if (result->status != 0 && result->reply.size == 0) {
+        return bus_reply_error(raftd_bus(ud), ticket, result->status, NULL) == 0;
+    }
+    struct bus_outgoing out = {
+        .type = (uint16_t) result->type, .status = result->status, .meta = result->reply};
+    return bus_reply(raftd_bus(ud), ticket, &out) == 0;
+}
+
+static void on_wake(void *ud)
+{
+    struct raftd *self = ud;
+    loop_timer_ensure(daemon_loop(self->context), &self->answer_timer, 0);
+}
+
+static void on_answer_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    changes_log_answers(((struct raftd *) ud)->changes);
+}
+
+void raftd_open_changes(struct raftd *self)
+{
+    struct catalog *catalog = self->parts.catalog;
+    owner_timer(self->owner, &self->answer_timer, on_answer_timer, self);
+    self->changes =
+        changes_new(&(struct changes_io){on_now_ms, on_last_index, on_is_pending, on_propose,
+                                         on_reply, on_wake, catalog_results(catalog), self});
+    changes_note_load(self->changes, catalog_revision(catalog),
+                      catalog_mode(catalog)->set_back.revision != 0);
 }

@@ -16,6 +16,7 @@
 #include "raftd/catalog/watch.h"
 
 struct authorities;
+struct changes;
 struct claim;
 struct generation;
 struct raftd;
@@ -38,6 +39,10 @@ struct watch *raftd_watch(struct raftd *self);
 /* Answer a request. Returns false if the sender is gone. */
 bool raftd_reply(struct raftd *self, uint64_t ticket, Railgun__BusType type, struct span meta);
 
+/* Let the next leader answer a request that this leader has admitted. */
+void raftd_pass_on(struct raftd *self, const struct bus_message *message);
+struct changes *raftd_changes(const struct raftd *self);
+
 /* Is a command for this key (of a stream or exchange) proposed and not applied yet? If
  * so, propose each further request for this key, too: the answer depends on that command. */
 bool raftd_is_pending(const struct raftd *self, struct span key);
@@ -48,7 +53,7 @@ bool raftd_is_pending(const struct raftd *self, struct span key);
 #define RAFTD_CLUSTER_COMMAND(...)                                                                 \
     RAFTD_COMMAND(.cluster = &(Railgun__ClusterCommand){MESSAGE(cluster_command), __VA_ARGS__})
 
-/* Propose the command; sets its time. When it is applied, handle_*_reply answers the request
+/* Propose the command; sets its time. When it is applied, handle_applied answers the request
  * `ticket`. If it cannot be proposed, the request is answered with an error here, and the
  * result is false. */
 bool raftd_propose(struct raftd *self, Railgun__CatalogCommand *command, uint64_t ticket,

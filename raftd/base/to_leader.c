@@ -1,17 +1,20 @@
-/* to_leader: see the header. Owns the requests that were passed on. A request is sent again after a
- * change of leader only if it is idempotent. */
+/* to_leader: see the header. Owns the requests that were passed on. Must never send a request with
+ * a deadline twice. */
 #include "raftd/base/to_leader.h"
 
 #include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/stamp.h"
 
 enum {
     LEADER_PASS_MS = 10000, /* how long to wait for the leader's answer */
     LEADER_WAIT_MS = 5000,  /* how long to wait until there is a leader */
     LEADER_LOOK_MS = 20,
 };
+
+#define NO_LEADER PHRASE_TOO_FEW_NODES " are reachable"
 
 struct leader {
     struct bus *bus;
@@ -36,9 +39,10 @@ struct passed {
     uint64_t subject;
     struct buf meta;
     uint64_t ticket;
-    uint64_t deadline_ms;
-    uint64_t request; /* the bus request, while it is in flight */
-    uint32_t node;    /* where it was sent */
+    uint64_t deadline_ms;   /* as in bus_message */
+    uint64_t wait_until_ms; /* for a leader, if it has no deadline */
+    uint64_t request;       /* the bus request, while it is in flight */
+    uint32_t node;          /* where it was sent */
 };
 
 static void passed_end(struct passed *self)
@@ -48,42 +52,62 @@ static void passed_end(struct passed *self)
     mem_free(self);
 }
 
+static void passed_refuse(struct passed *self, int error, const char *detail)
+{
+    (void) bus_reply_error(self->leader->bus, self->ticket, error, detail); /* it may be gone */
+    passed_end(self);
+}
+
+/* No leader has acted on the request. */
 static void passed_wait(struct passed *self)
 {
     struct leader *leader = self->leader;
+    if (self->deadline_ms != 0) {
+        passed_refuse(self, ERR_NOT_LEADER, NO_LEADER);
+        return;
+    }
     list_move_back(&leader->waiting, &self->link);
     loop_timer_ensure(leader->loop, &leader->timer, LEADER_LOOK_MS);
 }
 
-static bool is_repeatable(const struct passed *self)
+static bool is_harmless(const struct passed *self)
 {
     return self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE ||
            self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL ||
            self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION;
 }
 
+/* The leader may have acted on the request. */
+static void passed_lose(struct passed *self)
+{
+    if (self->deadline_ms == 0 && is_harmless(self)) {
+        passed_wait(self);
+    } else {
+        passed_refuse(self, ERR_TIMEOUT, NULL);
+    }
+}
+
 static void passed_done(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct passed *self = ud;
-    if (outcome == BUS_OK ? reply->status == ERR_NOT_LEADER || reply->status == ERR_GOING_AWAY
-                          : is_repeatable(self) || outcome == BUS_FAILED) {
+    if (outcome == BUS_UNKNOWN) {
+        passed_lose(self);
+        return;
+    }
+    if (outcome == BUS_FAILED || reply->status == ERR_NOT_LEADER ||
+        reply->status == ERR_GOING_AWAY) {
         passed_wait(self);
         return;
     }
-    if (outcome == BUS_OK) {
-        if (self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION && reply->status == 0) {
-            self->leader->revision = catalog_watch_ok_view(reply->meta).revision;
-            leader_note_confirmed(self->leader, self->leader->revision);
-        }
-        struct bus_outgoing out = {.type = reply->type,
-                                   .subject = reply->subject,
-                                   .status = reply->status,
-                                   .meta = reply->meta};
-        (void) bus_reply(self->leader->bus, self->ticket, &out); /* the asker may be gone */
-    } else {
-        /* an error does not matter: the requester may have left */
-        (void) bus_reply_error(self->leader->bus, self->ticket, ERR_TIMEOUT, NULL);
+    if (self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION && reply->status == 0) {
+        self->leader->revision = catalog_watch_ok_view(reply->meta).revision;
+        leader_note_confirmed(self->leader, self->leader->revision);
     }
+    struct bus_outgoing out = {.type = reply->type,
+                               .subject = reply->subject,
+                               .status = reply->status,
+                               .meta = reply->meta};
+    (void) bus_reply(self->leader->bus, self->ticket, &out); /* the asker may be gone */
     passed_end(self);
 }
 
@@ -91,27 +115,32 @@ static void passed_done(void *ud, enum bus_outcome outcome, const struct bus_mes
 static bool passed_try(struct passed *self)
 {
     struct leader *leader = self->leader;
-    struct bus_outgoing out = {
-        .type = self->type, .subject = self->subject, .meta = buf_span(&self->meta)};
+    struct bus_outgoing out = {.type = self->type,
+                               .subject = self->subject,
+                               .meta = buf_span(&self->meta),
+                               .expires = self->deadline_ms != 0};
     if (leader->is_here) {
         struct bus_message message = {.type = self->type,
                                       .subject = self->subject,
                                       .meta = buf_span(&self->meta),
                                       .ticket = self->ticket,
+                                      .deadline_ms = self->deadline_ms,
                                       .is_request = true};
         leader->handle(leader->ud, &message);
         passed_end(self);
         return true;
     }
-    int error =
-        bus_request(leader_link(leader), &out, LEADER_PASS_MS, passed_done, self, &self->request);
+    /* The leader computes the change's age from its deadline, so the deadline must stay the same. */
+    uint64_t timeout_ms =
+        out.expires ? bus_deadline_left_ms(self->deadline_ms, UINT64_MAX) : LEADER_PASS_MS;
+    int error = timeout_ms == 0 ? ERR_EXPIRED
+                                : bus_request(leader_link(leader), &out, timeout_ms, passed_done,
+                                              self, &self->request);
     if (error == ERR_CLOSED || error == ERR_AGAIN) {
         return false;
     }
     if (error != 0) {
-        /* an error does not matter: the requester may have left */
-        (void) bus_reply_error(leader->bus, self->ticket, error, NULL);
-        passed_end(self);
+        passed_refuse(self, error, NULL);
         return true;
     }
     list_move_back(&leader->sent, &self->link);
@@ -130,14 +159,11 @@ static void leader_look(struct wheel_timer *timer, void *ud)
         if (passed_try(passed)) {
             continue;
         }
-        if (loop_now_ms(self->loop) < passed->deadline_ms) {
+        if (loop_now_ms(self->loop) < passed->wait_until_ms) {
             passed_wait(passed);
             continue;
         }
-        /* the asker may be gone */
-        (void) bus_reply_error(self->bus, passed->ticket, ERR_NO_QUORUM,
-                               PHRASE_TOO_FEW_NODES " are reachable");
-        passed_end(passed);
+        passed_refuse(passed, ERR_NO_QUORUM, NO_LEADER);
     }
 }
 
@@ -187,9 +213,10 @@ static void leader_change(struct leader *self, uint32_t node, bool is_here)
 {
     /* The last leader answers only when its own disk has the change, which may take very long. */
     LIST_EACH (struct passed, passed, &self->sent, link) {
-        if (is_repeatable(passed) && (is_here || (node != 0 && node != passed->node))) {
+        bool may_repeat = is_harmless(passed) || stamp_is_in(buf_span(&passed->meta));
+        if (may_repeat && (is_here || (node != 0 && node != passed->node))) {
             bus_request_cancel(self->bus, passed->request);
-            passed_wait(passed);
+            passed_lose(passed);
         }
     }
     self->node = node;
@@ -265,7 +292,8 @@ static struct passed *passed_new(struct leader *self, const struct bus_message *
     passed->subject = message->subject;
     buf_append(&passed->meta, message->meta);
     passed->ticket = message->ticket;
-    passed->deadline_ms = loop_now_ms(self->loop) + LEADER_WAIT_MS;
+    passed->deadline_ms = message->deadline_ms;
+    passed->wait_until_ms = loop_now_ms(self->loop) + LEADER_WAIT_MS;
     list_push_back(&self->waiting, &passed->link);
     return passed;
 }

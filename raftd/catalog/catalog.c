@@ -9,6 +9,7 @@
 #include "common/base/key_filter.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/message.h"
 #include "raftd/spec/gateway.h"
 #include "raftd/spec/mirror.h"
@@ -59,6 +60,7 @@ void catalog_destroy(struct catalog **self)
     index_destroy(&catalog->index);
     rosters_release(&catalog->rosters);
     users_destroy(&catalog->users);
+    results_destroy(&catalog->results);
     MEM_FREE(*self);
 }
 
@@ -585,7 +587,8 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
                 (command->delete_ != NULL) + (command->undelete != NULL) + (command->reap != NULL) +
                 (command->lock != NULL) + (command->lost != NULL) + (command->cluster != NULL) +
                 (command->access != NULL) + (command->replicas != NULL) + (command->mode != NULL) +
-                command->has_roster + command->has_steps + (command->amendment != NULL);
+                command->has_roster + command->has_steps + (command->amendment != NULL) +
+                (command->has_answer && command->cluster == NULL);
     if (parts != 1 || (self->node == 0) != (command->bootstrap != NULL)) {
         return ERR_BAD_FORMAT; /* only the first command sets the identity */
     }
@@ -648,8 +651,8 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
         return catalog_apply_amendment(self, command->amendment, &time, outcome);
     }
     struct span change = bytes_of(command->roster);
-    outcome->command = CATALOG_ROSTER;
-    if (rosters_accept(&self->rosters, change)) {
+    outcome->command = command->has_roster ? CATALOG_ROSTER : CATALOG_ANSWER;
+    if (command->has_roster && rosters_accept(&self->rosters, change)) {
         catalog_put_roster(self, change);
     }
     return 0;
@@ -679,6 +682,10 @@ int catalog_apply(struct catalog *self, uint64_t index, struct span command,
         return error;
     }
     self->applied = index;
+    if (message->has_answer) {
+        outcome.answer = catalog_command_view(command).answer;
+    }
+    catalog_keep_result(self, command, &outcome);
     *ret_outcome = outcome;
     return 0;
 }

@@ -146,6 +146,7 @@ enum catalog_command {
     CATALOG_ROSTER,
     CATALOG_STEPS,
     CATALOG_AMENDMENT,
+    CATALOG_ANSWER,  /* it only keeps a result */
     CATALOG_NOTHING, /* the empty command */
 };
 
@@ -197,7 +198,8 @@ struct catalog_outcome {
     uint32_t node;                 /* CATALOG_CLUSTER: the number of the changed node */
     bool begins_grace;             /* deletes and amendments: a grace period has begun */
     bool is_join;                  /* CATALOG_CLUSTER: a node asked to join */
-    bool is_drain;                 /* CATALOG_CLUSTER: the node is drained */
+    bool is_unchanged;             /* steps and modes: no command was applied */
+    struct span answer;            /* CatalogCommand.answer; borrowed from the command */
 };
 void catalog_outcome_release(struct catalog_outcome *self);
 

@@ -302,7 +302,6 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
         outcome->error = join(self, &node, message->join_token, now_us);
     } else if (message->has_drain_node) {
         node.node = message->drain_node;
-        outcome->is_drain = message->drained != 0;
         outcome->error = drain_node(self->nodes, message);
     } else if (message->n_down != 0) {
         node.node = 0;

@@ -84,6 +84,9 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
         error = catalog_follow(self, parts.changes);
     }
     if (error == 0) {
+        error = catalog_take_results(self, state);
+    }
+    if (error == 0) {
         if (state->cluster != NULL) {
             catalog_set_nodes(self, nodes); /* set the nodes again, now with the tokens */
             nodes = NULL;

@@ -4,6 +4,7 @@
 
 #include "common/access/users.h"
 #include "common/base/hash.h"
+#include "common/replica/results.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/rosters.h"
 #include "raftd/catalog/catalog.h"
@@ -29,8 +30,9 @@ struct catalog {
     struct users *users;
     struct rosters rosters;
     struct cluster_mode mode;
-    bool follows;      /* catalog_follow may replace its objects */
-    uint64_t snapshot; /* number of the last snapshot */
+    struct results *results; /* see catalog_results */
+    bool follows;            /* catalog_follow may replace its objects */
+    uint64_t snapshot;       /* number of the last snapshot */
     /* A command is being applied. Only then do deleted streams count towards limits: a forecast
      * leaves them out, because the leader ends them if a command needs their room. */
     bool is_applying;
@@ -194,6 +196,11 @@ void catalog_apply_reap(struct catalog *self, const Railgun__CatalogReap *messag
                         uint64_t steady_us);
 int catalog_apply_amendment(struct catalog *self, const Railgun__CatalogAmendment *message,
                             const struct catalog_time *time, struct catalog_outcome *outcome);
+/* In replies.c: keep the reply to an applied command, if the command has a stamp. */
+void catalog_keep_result(struct catalog *self, struct span command,
+                         const struct catalog_outcome *outcome);
+/* Replace the results by those of a saved state. Returns 0 or ERR_BAD_FORMAT. */
+int catalog_take_results(struct catalog *self, const Railgun__CatalogState *state);
 /* Apply a UserChange. Returns 0 or ERR_BAD_FORMAT. */
 int catalog_change_users(struct catalog *self, struct span change);
 

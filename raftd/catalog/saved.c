@@ -174,6 +174,9 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
         error = self->nodes != NULL ? 0 : ERR_BAD_FORMAT;
     }
     if (error == 0) {
+        error = catalog_take_results(self, message);
+    }
+    if (error == 0) {
         self->applied = message->applied_index;
         catalog_take_numbers(self, message);
     }
@@ -214,4 +217,9 @@ void catalog_pack_state(const struct catalog *self, struct buf *out)
     size_t mode = pb_begin(out, CATALOG_STATE__MODE);
     cluster_mode_write(&self->mode, out);
     pb_end(out, mode);
+    if (self->results != NULL) {
+        size_t results = pb_begin(out, CATALOG_STATE__RESULTS);
+        results_write(self->results, out);
+        pb_end(out, results);
+    }
 }

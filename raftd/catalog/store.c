@@ -385,6 +385,7 @@ int catalog_store_commit(struct catalog_store *self, const struct catalog *catal
     if (self->error == 0) {
         buf_reset(&self->packed);
         catalog_pack_state(catalog, &self->packed);
+        self->logged_bytes += self->packed.size; /* many results make the state large */
         self->error = bdb_put(self->tables[STORE_STATE], self->txn,
                               span_of(CATALOG_STORE_STATE_KEY), buf_span(&self->packed));
     }

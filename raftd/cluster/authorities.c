@@ -309,6 +309,19 @@ int authorities_retire(struct authorities *self, struct span pin)
     return 0;
 }
 
+bool authorities_is_retired(const struct authorities *self, struct span pin)
+{
+    const struct entry *entry = entry_find(self, pin);
+    return entry != NULL && entry->authority == NULL;
+}
+
+bool authorities_has_new(const struct authorities *self, uint64_t within_ms)
+{
+    uint64_t now_us = timesource_real_us(timesource_system());
+    uint64_t made_us = self->count != 0 ? self->entries[self->count - 1].created_us : 0;
+    return (now_us > made_us ? now_us - made_us : made_us - now_us) / 1000 <= within_ms;
+}
+
 /* --- answers --- */
 
 int authorities_sign(struct authorities *self, struct span request, const char *host,

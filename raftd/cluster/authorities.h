@@ -31,6 +31,9 @@ int authorities_sign(struct authorities *self, struct span request, const char *
  * there are 8 already; ERR_NOT_FOUND; ERR_BAD_REQUEST if it is the last one; or ERR_IO. */
 int authorities_add(struct authorities *self);
 int authorities_retire(struct authorities *self, struct span pin);
+/* For repeated requests: was this authority retired? Was any made within this time? */
+bool authorities_is_retired(const struct authorities *self, struct span pin);
+bool authorities_has_new(const struct authorities *self, uint64_t within_ms);
 /* Append the fields ClusterOk.authorities. */
 void authorities_list(const struct authorities *self, struct buf *out);
 

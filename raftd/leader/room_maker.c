@@ -8,7 +8,9 @@
 #include "common/run/log.h"
 #include "common/store/steady.h"
 #include "common/wire/scan.h"
+#include "raftd/base/changes.h"
 #include "raftd/base/raftd.h"
+#include "raftd/catalog/replies.h"
 #include "raftd/health/survey.h"
 #include "raftd/leader/reaper.h"
 
@@ -155,8 +157,8 @@ static void retry_propose(struct retry *self)
         command->has_steady_us = false;
         raftd_propose(raftd, command, self->ticket, span_of("/again"));
     } else {
-        (void) bus_reply_error(raftd_bus(raftd), self->ticket, /* the sender may be gone */
-                               raftd_leads(raftd) ? ERR_OVERLOADED : ERR_NO_QUORUM, NULL);
+        struct result result = {.status = raftd_leads(raftd) ? ERR_OVERLOADED : ERR_NO_QUORUM};
+        (void) changes_answer(raftd_changes(raftd), self->ticket, &result); /* it may be gone */
     }
     retry_free(self);
 }
@@ -188,19 +190,10 @@ static void on_reports(void *ud, const struct reports *reports)
     retry_propose(retry);
 }
 
-static bool lacks_room(const struct catalog_outcome *outcome)
-{
-    bool lacks = outcome->command == CATALOG_ENSURE && outcome->ensure.error == ERR_QUOTA;
-    for (size_t i = 0; i < outcome->steps.count; i++) {
-        lacks |= outcome->steps.items[i].decision.error == ERR_QUOTA;
-    }
-    return lacks;
-}
-
 bool room_maker_take(struct room_maker *self, uint64_t ticket, struct span command,
                      const struct catalog_outcome *outcome)
 {
-    if (!lacks_room(outcome) || catalog_deleted_count(raftd_catalog(self->raftd)) == 0) {
+    if (!catalog_lacks_room(outcome) || catalog_deleted_count(raftd_catalog(self->raftd)) == 0) {
         return false;
     }
     struct choice choice;

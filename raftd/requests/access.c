@@ -132,10 +132,3 @@ int handle_access(struct raftd *self, struct call *call)
     }
     return error;
 }
-
-void handle_access_reply(struct raftd *self, uint64_t ticket)
-{
-    LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, access_ok, WITH(revision, catalog_revision(raftd_catalog(self))));
-    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS, buf_span(&meta));
-}

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/stamp.h"
 #include "raftd/cluster/authorities.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/base/raftd.h"
@@ -52,17 +53,24 @@ static int confirm_change(struct raftd *self, const struct call *call)
     return 0;
 }
 
+/* The authorities are not in the log, so they themselves must show an earlier attempt's effect. */
 int handle_add_authority(struct raftd *self, struct call *call)
 {
-    int error = authorities_add(raftd_authorities(self));
+    struct stamp stamp = stamp_read(call->message->meta);
+    uint64_t age_ms =
+        stamp.patience_ms - bus_deadline_left_ms(call->message->deadline_ms, stamp.patience_ms);
+    bool is_done = stamp.again && authorities_has_new(raftd_authorities(self), age_ms);
+    int error = is_done ? 0 : authorities_add(raftd_authorities(self));
     const char *reason = error == ERR_QUOTA ? "there are 8 authorities: retire some" : "";
     return error != 0 ? call_refuse(call, error, reason) : confirm_change(self, call);
 }
 
 int handle_retire_authority(struct raftd *self, struct call *call)
 {
-    const char *pin = call->cluster->pin;
-    int error = authorities_retire(raftd_authorities(self), span_of(pin != NULL ? pin : ""));
+    struct span pin = span_or_empty(call->cluster->pin);
+    bool is_done = stamp_read(call->message->meta).again &&
+                   authorities_is_retired(raftd_authorities(self), pin);
+    int error = is_done ? 0 : authorities_retire(raftd_authorities(self), pin);
     const char *reason = error == ERR_NOT_FOUND ? "no authority has this pin"
                          : error == ERR_BAD_REQUEST
                              ? "it is the last authority: add another one first"

@@ -8,6 +8,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "raftd/catalog/replies.h"
 #include "raftd/cluster/joining.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/base/raftd.h"
@@ -15,7 +16,6 @@
 
 static const uint64_t TTL_MS_DEFAULT = UINT64_C(24) * 3600 * 1000;
 static const uint64_t TTL_MS_MAX = UINT64_C(10) * 365 * 24 * 3600 * 1000;
-static const char NOT_THERE[] = "no such node or token";
 
 void handle_cluster_answer(struct raftd *self, uint64_t ticket, struct span meta)
 {
@@ -77,7 +77,7 @@ static int settings_change(struct raftd *self, struct call *call)
     LOCAL_BUF(packed);
     if (request->settings == NULL ||
         protobuf_c_message_get_packed_size(&request->settings->base) == 0) {
-        handle_mode_reply(self, call->ticket);
+        handle_applied(self, call->ticket, &(struct catalog_outcome){.command = CATALOG_MODE});
         return 0;
     }
     scan_pack(&packed, &request->settings->base);
@@ -95,34 +95,12 @@ static int settings_change(struct raftd *self, struct call *call)
 static int revoke_token(struct raftd *self, struct call *call)
 {
     if (catalog_nodes(raftd_catalog(self)) == NULL) {
-        buf_append_text(&call->detail, NOT_THERE);
+        buf_append_text(&call->detail, CATALOG_NO_NODE_OR_TOKEN);
         return ERR_NOT_FOUND; /* this node has never been in a cluster */
     }
     raftd_propose(self, RAFTD_CLUSTER_COMMAND(WITH(revoke_token, call->cluster->token_id)),
                   call->ticket, span_of("cluster"));
     return 0;
-}
-
-void handle_cluster_reply(struct raftd *self, uint64_t ticket,
-                          const struct catalog_outcome *outcome)
-{
-    LOCAL_BUF(token);
-    LOCAL_BUF(meta);
-    bool is_invitation = joining_token(raftd_joining(self), ticket, &token);
-    if (outcome->error != 0) {
-        const char *detail = outcome->error == ERR_QUOTA       ? "there are 64 tokens: revoke some"
-                             : outcome->error == ERR_NOT_FOUND ? NOT_THERE
-                                                               : NULL;
-        handle_refuse(self, ticket, outcome->error, detail);
-    } else {
-        if (is_invitation) {
-            pb_append_bytes(&meta, CLUSTER_OK__TOKEN, buf_span(&token));
-        }
-        if (outcome->is_drain) {
-            drain_put_needed_by(self, outcome->node, &meta);
-        }
-        handle_cluster_answer(self, ticket, buf_span(&meta));
-    }
 }
 
 /* Each node answers RECOVER itself (raftd/recover), and frontd answers CLOSE_CONNECTION. */

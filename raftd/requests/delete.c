@@ -4,20 +4,9 @@
 #include "raftd/requests/handle.h"
 
 #include "common/base/err.h"
-#include "common/wire/client.view.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
-
-void handle_delete_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
-{
-    const struct uuid *id = &outcome->stream_id;
-    LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, delete_ok, WITH(revision, catalog_revision(raftd_catalog(self))),
-               .stream_id = uuid_is_nil(id) ? span_of("") : uuid_span(id),
-               .undelete_until_us = outcome->due_us);
-    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE, buf_span(&meta));
-}
 
 /* Check the form. Returns NULL with the kind of what to delete, or the reason for a refusal. */
 static const char *handle_delete_problem(const Railgun__Delete *what, enum spec_kind *ret_kind)
@@ -98,15 +87,6 @@ int handle_delete(struct raftd *self, struct call *call)
 }
 
 /* BUS_CATALOG_UNDELETE. Restores a deleted stream in its grace period, if its name is free. */
-void handle_undelete_reply(struct raftd *self, uint64_t ticket,
-                           const struct catalog_outcome *outcome)
-{
-    LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, undelete_ok, .stream_id = uuid_span(&outcome->stream_id),
-               WITH(revision, catalog_revision(raftd_catalog(self))));
-    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_UNDELETE, buf_span(&meta));
-}
-
 int handle_undelete(struct raftd *self, struct call *call)
 {
     Railgun__Undelete *what = call->undelete->undelete;

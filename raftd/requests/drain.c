@@ -15,6 +15,8 @@
 #include "common/wire/pb.h"
 #include "common/wire/report.view.h"
 #include "common/wire/scan.h"
+#include "common/wire/stamp.view.h"
+#include "raftd/base/changes.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/spare.h"
 #include "raftd/cluster/quorum.h"
@@ -61,7 +63,8 @@ static void answer_waiting(struct raftd *self, uint64_t ticket, struct span reas
 
 /* --- drain --- */
 
-void drain_put_needed_by(struct raftd *self, uint32_t node, struct buf *out)
+/* Append the streams that nobody can use while this node is down, as fields of a ClusterOk. */
+static void put_needed_by(struct raftd *self, uint32_t node, struct buf *out)
 {
     const struct reports *reports = survey_reports(raftd_survey(self));
     const struct catalog_stream *stream;
@@ -90,11 +93,12 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
 {
     Railgun__ClusterCommand change = {MESSAGE(cluster_command), WITH(drain_node, request->node)};
     bool is_drain = request->op == RAILGUN__CLUSTER__OP__DRAIN_NODE;
-    if (catalog_nodes(raftd_catalog(self)) == NULL) {
-        LOCAL_BUF(meta); /* this node is alone, so it has nothing to hand over */
-        if (is_drain) {
-            drain_put_needed_by(self, request->node, &meta);
-        }
+    LOCAL_BUF(meta);
+    LOCAL_BUF(answer);
+    if (is_drain) {
+        put_needed_by(self, request->node, &meta);
+    }
+    if (catalog_nodes(raftd_catalog(self)) == NULL) { /* it has nothing to hand over */
         handle_cluster_answer(self, ticket, buf_span(&meta));
         return 0;
     }
@@ -104,7 +108,11 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
         buf_append_text(detail, "this node is down");
         return ERR_NOT_FOUND;
     }
-    raftd_propose(self, RAFTD_COMMAND(.cluster = &change), ticket, span_of(KEY));
+    VIEW_WRITE(&answer, kept_result, .reply = buf_span(&meta));
+    raftd_propose(self,
+                  RAFTD_COMMAND(.cluster = &change, .has_answer = is_drain,
+                                .answer = binary_of(answer.data, answer.size)),
+                  ticket, span_of(KEY));
     return 0;
 }
 
@@ -192,7 +200,7 @@ static int remove_node(struct raftd *self, const struct bus_message *message,
     }
     if (request->node == raftd_node(self) && quorum_hand_over(raftd_quorum(self))) {
         leader_set(raftd_leader(self), 0, false);
-        leader_pass(raftd_leader(self), message); /* the next leader removes this node */
+        raftd_pass_on(self, message); /* the next leader removes this node */
         return 0;
     }
     raftd_propose(self, RAFTD_CLUSTER_COMMAND(WITH(remove_node, request->node)), message->ticket,
@@ -220,6 +228,10 @@ static int decide(struct raftd *self, const struct reports *reports,
     if (error != 0 && request->again) {
         handle_cluster_answer(self, message->ticket, (struct span){0}); /* it was removed */
         return 0;
+    }
+    /* A removal drains the node with a command that belongs to no request. */
+    if (error == 0 && removes) {
+        error = changes_check(raftd_changes(self), message->ticket);
     }
     if (error != 0) {
         return error;
@@ -265,7 +277,7 @@ static void on_reports(void *ud, const struct reports *reports)
         return;
     }
     if (reports != NULL && (!raftd_leads(self) || raftd_hands_over(self))) {
-        leader_pass_later(raftd_leader(self), &asker->message);
+        raftd_pass_on(self, &asker->message);
     } else if (reports != NULL) {
         error = SCAN_UNPACK(asker->message.meta, railgun__cluster, &request);
         error = error != 0 ? error : decide(self, reports, &asker->message, request, &detail);
@@ -287,6 +299,7 @@ int handle_stop_node(struct raftd *self, struct call *call)
     asker->message = (struct bus_message){.type = message->type,
                                           .meta = buf_span(&asker->meta),
                                           .ticket = message->ticket,
+                                          .deadline_ms = message->deadline_ms,
                                           .is_request = true};
     survey_ask(raftd_survey(self), on_reports, asker);
     return 0;

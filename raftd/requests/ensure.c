@@ -7,8 +7,6 @@
 #include "common/base/err.h"
 #include "common/base/uuid.h"
 #include "common/chunk/relatives.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/machines.h"
 #include "raftd/base/level.h"
 #include "raftd/catalog/origins.h"
@@ -20,46 +18,6 @@
 #include "raftd/spec/no_effect.h"
 
 static const uint64_t HANDLE_VERSION_MAX = UINT64_C(1) << 62;
-
-static void put_diffs(const struct ensure_decision *decision, uint32_t field, struct buf *out)
-{
-    for (unsigned i = 0; i < decision->diff_count; i++) {
-        const struct ensure_diff *diff = &decision->diffs[i];
-        size_t item = pb_begin(out, field);
-        VIEW_WRITE(out, diff, .path = span_of(diff->path), .effect = span_of(diff->class_),
-                   WITH(current, span_of(diff->current)), WITH(wanted, span_of(diff->wanted)));
-        pb_end(out, item);
-    }
-}
-
-void handle_ensure_write(const struct raftd *self, const struct ensure_decision *decision,
-                         struct buf *out)
-{
-    const struct uuid *id = &decision->stream_id;
-    if (decision->error == 0) {
-        VIEW_WRITE(out, ensure_ok, .result = decision->result);
-        put_diffs(decision, ENSURE_OK__DIFF, out);
-        VIEW_WRITE(out, ensure_ok, WITH(version, decision->version),
-                   .stream_id = uuid_is_nil(id) ? span_of("") : uuid_span(id),
-                   WITH(revision, catalog_revision(raftd_catalog(self))));
-    } else {
-        VIEW_WRITE(out, error, .code = (uint32_t) -decision->error,
-                   .text = span_of(err_text(decision->error)),
-                   .detail = span_of(decision->detail != NULL ? decision->detail : ""));
-        put_diffs(decision, ERROR__DIFF, out);
-    }
-}
-
-void handle_ensure_reply(struct raftd *self, uint64_t ticket,
-                         const struct ensure_decision *decision)
-{
-    LOCAL_BUF(meta);
-    handle_ensure_write(self, decision, &meta);
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
-                               .status = decision->error,
-                               .meta = buf_span(&meta)};
-    (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
-}
 
 /* Choose the node of a single replica. Returns 0, or an error with the reason in `problem`. */
 static int handle_ensure_place_one(struct raftd *self, const struct cluster_table *nodes,
@@ -272,7 +230,8 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     bool adds_origins = decision.error == 0 && catalog_origins_are_new(raftd_catalog(self), request,
                                                                        ensure->ensure->origins);
     if (!handle_ensure_may_change(self, request, &decision) && !adds_origins) {
-        handle_ensure_reply(self, ticket, &decision);
+        handle_unchanged(self, ticket,
+                         (struct catalog_outcome){.command = CATALOG_ENSURE, .ensure = decision});
     } else {
         error = handle_ensure_prepare(self, request, &decision, &founding, problem);
         if (error == 0) {

@@ -32,8 +32,5 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
 /* The command borrows `ensure` and `founding`. */
 void handle_ensure_command(Railgun__CatalogEnsure *ensure, struct founding *founding,
                            struct ensure_command *ret_command);
-/* Append the decision as an EnsureOk or an Error. */
-void handle_ensure_write(const struct raftd *self, const struct ensure_decision *decision,
-                         struct buf *out);
 
 #endif

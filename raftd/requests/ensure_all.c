@@ -7,9 +7,8 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "raftd/base/fence.h"
 #include "raftd/base/raftd.h"
-
-enum { DIFFS_BYTES_MAX = 16 << 20 }; /* then the answer leaves them out, to fit into a frame */
 
 struct part {
     Railgun__CatalogEnsure message;
@@ -27,34 +26,6 @@ struct parts {
     bool has_errors;
     bool has_news; /* an object is missing, or gets a higher version */
 };
-
-static void answer(struct raftd *self, uint64_t ticket, const struct catalog_steps *steps,
-                   bool is_applied)
-{
-    LOCAL_BUF(meta);
-    for (size_t i = 0; i < steps->count; i++) {
-        struct ensure_decision shown = steps->items[i].decision;
-        shown.diff_count = meta.size < DIFFS_BYTES_MAX ? shown.diff_count : 0;
-        if (!is_applied && shown.action == ENSURE_DO_CREATE) {
-            shown.stream_id = (struct uuid){0};
-        }
-        size_t outcome = pb_begin(&meta, ENSURE_ALL_OK__OUTCOMES);
-        size_t field =
-            pb_begin(&meta, shown.error == 0 ? ENSURE_OUTCOME__OK : ENSURE_OUTCOME__REFUSAL);
-        handle_ensure_write(self, &shown, &meta);
-        pb_end(&meta, field);
-        VIEW_WRITE(&meta, ensure_outcome, .version_before = steps->items[i].version_before);
-        pb_end(&meta, outcome);
-    }
-    VIEW_WRITE(&meta, ensure_all_ok, WITH(revision, catalog_revision(raftd_catalog(self))));
-    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL, buf_span(&meta));
-}
-
-void handle_ensure_all_reply(struct raftd *self, uint64_t ticket,
-                             const struct catalog_outcome *outcome)
-{
-    answer(self, ticket, &outcome->steps, !catalog_steps_are_refused(&outcome->steps));
-}
 
 /* Check levels and choose nodes, in case the part changes its object. Returns whether that is
  * likely. */
@@ -154,7 +125,7 @@ int handle_ensure_all(struct raftd *self, struct call *call)
     LOCAL_SECRET(field);
     int error = 0;
     bool fits = catalog_steps_compress(parts_write(&parts, &message), &field) == 0 &&
-                raftd_log_takes(self, field.size);
+                raftd_log_takes(self, field.size + parts.count * FENCE_SUBJECT_SIZE);
     /* The command is tried when it is applied. A long trial before that could cost this node the
      * lead, and the command with it. */
     bool goes_untried = !all.dry_run && fits && parts.has_news && !parts.has_errors;
@@ -164,7 +135,8 @@ int handle_ensure_all(struct raftd *self, struct call *call)
             call, ERR_TOO_LARGE,
             "together, the changes take more than half of raftd's journal.file_bytes: split them");
     } else if (!changes || all.dry_run) {
-        answer(self, call->ticket, &steps, false);
+        handle_unchanged(self, call->ticket,
+                         (struct catalog_outcome){.command = CATALOG_STEPS, .steps = steps});
     } else {
         raftd_propose(self, RAFTD_COMMAND(WITH(steps, binary_of(field.data, field.size))),
                       call->ticket, span_of("/steps"));

@@ -4,14 +4,19 @@
 #include "common/base/err.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/scan.h"
+#include "common/wire/fields.h"
+#include "raftd/base/changes.h"
 #include "raftd/base/level.h"
+#include "raftd/catalog/replies.h"
 #include "raftd/cluster/joining.h"
 #include "raftd/base/raftd.h"
 #include "raftd/base/to_leader.h"
 
 void handle_refuse(struct raftd *self, uint64_t ticket, int error, const char *detail)
 {
-    (void) bus_reply_error(raftd_bus(self), ticket, error, detail);
+    LOCAL_BUF(meta);
+    struct result result = catalog_refusal(error, detail, &meta);
+    (void) changes_answer(raftd_changes(self), ticket, &result); /* the sender may be gone */
 }
 
 int call_refuse(struct call *self, int error, const char *reason)
@@ -20,17 +25,12 @@ int call_refuse(struct call *self, int error, const char *reason)
     return error;
 }
 
-static void reply_revision(struct raftd *self, uint64_t ticket)
-{
-    LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, catalog_watch_ok, WITH(revision, catalog_revision(raftd_catalog(self))));
-    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, buf_span(&meta));
-}
-
 static int handle_revision(struct raftd *self, struct call *call)
 {
+    LOCAL_BUF(meta);
     leader_note_confirmed(raftd_leader(self), catalog_revision(raftd_catalog(self)));
-    reply_revision(self, call->ticket);
+    VIEW_WRITE(&meta, catalog_watch_ok, WITH(revision, catalog_revision(raftd_catalog(self))));
+    raftd_reply(self, call->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, buf_span(&meta));
     return 0;
 }
 
@@ -65,6 +65,36 @@ static const struct {
     [RAILGUN__BUS_TYPE__BUS_CATALOG_JOIN] = {handle_join, NULL, true},
 };
 
+/* Returns false if the request is answered already. */
+static bool admit(struct raftd *self, struct call *call)
+{
+    const struct bus_message *message = call->message;
+    struct change_request request = {.ticket = message->ticket,
+                                     .deadline_ms = message->deadline_ms,
+                                     .stamp = stamp_read(message->meta)};
+    struct subjects subjects = {0};
+    if (request.stamp.origin != 0 && catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_SEVEN) {
+        handle_refuse(self, call->ticket, ERR_OVERLOADED, "the leader is not at level 7 yet");
+        return false;
+    }
+    if (request.stamp.origin != 0) {
+        subjects_find(&subjects, message);
+    }
+    request.keeps_result = subjects.keeps_result;
+    request.subjects = buf_span(&subjects.changed);
+    request.conditions = buf_span(&subjects.conditions);
+    bool is_admitted = changes_admit(raftd_changes(self), &request);
+    buf_release(&subjects.changed);
+    buf_release(&subjects.conditions);
+    /* A change that does not go through the log gets no check from its proposal. */
+    int error =
+        is_admitted && !request.keeps_result ? changes_check(raftd_changes(self), call->ticket) : 0;
+    if (error != 0) {
+        handle_refuse(self, call->ticket, error, NULL);
+    }
+    return is_admitted && error == 0;
+}
+
 void handle_request(struct raftd *self, const struct bus_message *message)
 {
     struct call call = {.message = message, .ticket = message->ticket};
@@ -75,6 +105,9 @@ void handle_request(struct raftd *self, const struct bus_message *message)
     }
     if (!requests[row].at_old_level && level_is_old(raftd_catalog(self))) {
         handle_refuse(self, call.ticket, ERR_OVERLOADED, "the cluster is being raised to level 6");
+        return;
+    }
+    if (!admit(self, &call)) {
         return;
     }
     const ProtobufCMessageDescriptor *type = requests[row].type;
@@ -91,49 +124,28 @@ void handle_request(struct raftd *self, const struct bus_message *message)
     buf_release(&call.detail);
 }
 
-void handle_outcome(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
+void handle_applied(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
 {
-    if (outcome->error != 0 && outcome->command != CATALOG_ENSURE &&
-        outcome->command != CATALOG_CLUSTER) {
-        handle_refuse(self, ticket, outcome->error, outcome->detail);
-        return;
+    LOCAL_SECRET(token);
+    LOCAL_BUF(meta);
+    struct result result =
+        catalog_reply(raftd_catalog(self), outcome, CATALOG_SENT_DIFFS_MAX, &meta);
+    if (joining_token(raftd_joining(self), ticket, &token) && result.status == 0) {
+        pb_append_bytes(&meta, CLUSTER_OK__TOKEN, buf_span(&token));
+        result.reply = buf_span(&meta);
     }
-    switch (outcome->command) {
-    case CATALOG_BOOTSTRAP:
-    case CATALOG_NOTHING:
-    case CATALOG_REAP:
-    case CATALOG_LOST:
-        break; /* no requester waits for an answer */
-    case CATALOG_ENSURE:
-        handle_ensure_reply(self, ticket, &outcome->ensure);
-        break;
-    case CATALOG_STEPS:
-        handle_ensure_all_reply(self, ticket, outcome);
-        break;
-    case CATALOG_CLUSTER:
-        handle_cluster_reply(self, ticket, outcome);
-        break;
-    case CATALOG_DELETE:
-        handle_delete_reply(self, ticket, outcome);
-        break;
-    case CATALOG_UNDELETE:
-        handle_undelete_reply(self, ticket, outcome);
-        break;
-    case CATALOG_LOCK:
-        handle_lock_reply(self, ticket, outcome);
-        break;
-    case CATALOG_MODE:
-    case CATALOG_AMENDMENT:
-        handle_mode_reply(self, ticket);
-        break;
-    case CATALOG_ROSTER:
-        reply_revision(self, ticket);
-        break;
-    case CATALOG_ACCESS:
-        handle_access_reply(self, ticket);
-        break;
-    case CATALOG_REPLICAS:
-        raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS, (struct span){0});
-        break;
+    if (catalog_lacks_room(outcome)) {
+        (void) changes_answer(raftd_changes(self), ticket, &result); /* the sender may be gone */
+    } else {
+        changes_applied(raftd_changes(self), ticket, &result);
     }
+}
+
+void handle_unchanged(struct raftd *self, uint64_t ticket, struct catalog_outcome outcome)
+{
+    LOCAL_BUF(meta);
+    outcome.is_unchanged = true;
+    struct result result =
+        catalog_reply(raftd_catalog(self), &outcome, CATALOG_SENT_DIFFS_MAX, &meta);
+    (void) changes_answer(raftd_changes(self), ticket, &result); /* the sender may be gone */
 }

@@ -1,5 +1,5 @@
-/* handle: the requests from the bus, in one file each. Each request is answered exactly once: at
- * once if nothing changes, else by its handle_*_reply when its command is applied. */
+/* handle: the requests from the bus, in one file each. Each request is answered exactly once: by its
+ * handler if nothing changes, else by handle_applied when its command is applied. */
 #ifndef RAFTD_REQUESTS_HANDLE_H
 #define RAFTD_REQUESTS_HANDLE_H
 
@@ -32,14 +32,22 @@ struct call {
 
 /* Returns 0 if the request was answered, or will be. An error is sent to the requester. */
 typedef int handle_fn(struct raftd *self, struct call *call);
-/* Answers the request whose command was applied. */
-typedef void handle_reply_fn(struct raftd *self, uint64_t ticket,
-                             const struct catalog_outcome *outcome);
+
+/* What a request changes, as in struct change_request. */
+struct subjects {
+    struct buf changed;
+    struct buf conditions;
+    bool keeps_result;
+};
+/* Fill a zeroed struct. The caller releases the buffers. */
+void subjects_find(struct subjects *self, const struct bus_message *request);
 
 /* Decode a request, and pass it to its handler. */
 void handle_request(struct raftd *self, const struct bus_message *message);
-/* Pass an outcome to its handle_*_reply. */
-handle_reply_fn handle_outcome;
+/* Answer the request whose command was applied. */
+void handle_applied(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome);
+/* Answer a request that needs no command, with the outcome that a command would have. */
+void handle_unchanged(struct raftd *self, uint64_t ticket, struct catalog_outcome outcome);
 
 /* Note the reason, and return the error. */
 int call_refuse(struct call *self, int error, const char *reason);
@@ -57,17 +65,6 @@ handle_fn handle_roster;
 handle_fn handle_sign; /* only the leader may make the first authority */
 handle_fn handle_undelete;
 void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_message *message);
-
-/* These two also answer if the command has failed. */
-handle_reply_fn handle_cluster_reply;
-void handle_ensure_reply(struct raftd *self, uint64_t ticket,
-                         const struct ensure_decision *decision);
-handle_reply_fn handle_delete_reply;
-handle_reply_fn handle_ensure_all_reply;
-handle_reply_fn handle_lock_reply;
-handle_reply_fn handle_undelete_reply;
-void handle_access_reply(struct raftd *self, uint64_t ticket);
-void handle_mode_reply(struct raftd *self, uint64_t ticket);
 
 /* --- the operations of BUS_CATALOG_CLUSTER; their table is in cluster.c --- */
 
@@ -96,7 +93,5 @@ handle_fn handle_note_restore;
 bool handle_cluster_only_reads(uint32_t op);
 /* Answer a BUS_CATALOG_CLUSTER with this ClusterOk. */
 void handle_cluster_answer(struct raftd *self, uint64_t ticket, struct span meta);
-/* Append the streams that nobody can use while this node is down, as fields of a ClusterOk. */
-void drain_put_needed_by(struct raftd *self, uint32_t node, struct buf *out);
 
 #endif

@@ -2,20 +2,8 @@
 #include "raftd/requests/handle.h"
 
 #include "common/base/err.h"
-#include "common/wire/scan.h"
 #include "raftd/base/level.h"
 #include "raftd/base/raftd.h"
-
-void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
-{
-    LOCAL_BUF(meta);
-    char *paths[SPEC_FIELDS_MAX];
-    Railgun__LockOk ok = {MESSAGE(lock_ok),
-                          .n_locked = lock_paths(outcome->kind, outcome->locked, paths),
-                          .locked = paths, WITH(revision, catalog_revision(raftd_catalog(self)))};
-    scan_pack(&meta, &ok.base);
-    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK, buf_span(&meta));
-}
 
 /* Does the mask have a field that release 0.5.0 does not know? Its raftd would stop at such a lock.
  * Later fields have higher numbers. */
@@ -97,7 +85,7 @@ int handle_lock(struct raftd *self, struct call *call)
                                         .lock = what};
         raftd_propose(self, RAFTD_COMMAND(.lock = &command), call->ticket, buf_span(&key));
     } else {
-        handle_outcome(self, call->ticket, &now);
+        handle_unchanged(self, call->ticket, now);
     }
     return 0;
 }

@@ -8,29 +8,11 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/report.view.h"
 #include "raftd/base/holds.h"
 #include "raftd/base/level.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
-
-static void answer(struct raftd *raftd, uint64_t ticket, bool is_unchanged)
-{
-    LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, cluster_ok, WITH(level, catalog_level(raftd_catalog(raftd))),
-               WITH(unchanged, is_unchanged),
-               WITH(revision, catalog_revision(raftd_catalog(raftd))));
-    cluster_settings_write(&catalog_mode(raftd_catalog(raftd))->settings, CLUSTER_OK__SETTINGS,
-                           &meta);
-    handle_cluster_answer(raftd, ticket, buf_span(&meta));
-}
-
-void handle_mode_reply(struct raftd *self, uint64_t ticket)
-{
-    answer(self, ticket, false);
-}
 
 /* Is this node up, and does each of its running daemons support the newest level? */
 static int check_node(const struct report *report, struct buf *detail)
@@ -87,7 +69,7 @@ static void on_reports(void *ud, const struct reports *reports)
 int handle_upgrade(struct raftd *self, struct call *call)
 {
     if (catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_NEWEST) {
-        answer(self, call->ticket, true);
+        handle_unchanged(self, call->ticket, (struct catalog_outcome){.command = CATALOG_MODE});
     } else {
         struct upgrade *upgrade = MEM_NEW(struct upgrade);
         *upgrade = (struct upgrade){self, call->ticket};
@@ -128,7 +110,7 @@ int handle_resume(struct raftd *self, struct call *call)
     if (mode->is_on_hold && mode->hold_cause >= strongest) {
         raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket, span_of("cluster"));
     } else {
-        answer(self, call->ticket, true);
+        handle_unchanged(self, call->ticket, (struct catalog_outcome){.command = CATALOG_MODE});
     }
     return 0;
 }

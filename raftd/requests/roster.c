@@ -4,12 +4,14 @@
 
 #include "common/base/err.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/stamp.h"
 #include "raftd/base/raftd.h"
 
 int handle_roster(struct raftd *self, struct call *call)
 {
-    struct span roster = call->message->meta;
-    if (catalog_roster_view(roster).key.size == 0) {
+    LOCAL_BUF(roster);
+    pb_append_without(&roster, call->message->meta, STAMP_FIELD);
+    if (catalog_roster_view(buf_span(&roster)).key.size == 0) {
         return ERR_BAD_REQUEST;
     }
     ProtobufCBinaryData bytes = binary_of(roster.data, roster.size);

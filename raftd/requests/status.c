@@ -22,7 +22,6 @@ enum { LEADER_MS = SURVEY_ROUND_MS_MAX + 500 };
 
 struct asker {
     struct raftd *raftd;
-    struct bus *bus;
     uint64_t ticket;
     bool with_daemons;
 };
@@ -119,8 +118,7 @@ static void on_reports(void *ud, const struct reports *reports)
                    WITH(level, catalog_level(raftd_catalog(self->raftd))));
         pb_append_bytes(&meta, CLUSTER_OK__HEALTH,
                         verdict_view(survey_verdict(raftd_survey(self->raftd))).health);
-        bus_answer(self->bus, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
-                   buf_span(&meta));
+        handle_cluster_answer(self->raftd, self->ticket, buf_span(&meta));
     }
     mem_free(self);
 }
@@ -129,7 +127,7 @@ static void on_leader(void *ud, enum bus_outcome outcome, const struct bus_messa
 {
     struct asker *self = ud;
     if (outcome == BUS_OK && reply->status == 0) {
-        bus_answer(self->bus, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, reply->meta);
+        handle_cluster_answer(self->raftd, self->ticket, reply->meta);
         mem_free(self);
     } else {
         survey_ask(raftd_survey(self->raftd), on_reports, self);
@@ -140,7 +138,7 @@ int handle_status(struct raftd *self, struct call *call)
 {
     struct asker *asker = MEM_NEW(struct asker);
     struct bus_outgoing out = {.type = call->message->type, .meta = call->message->meta};
-    *asker = (struct asker){self, raftd_bus(self), call->ticket, call->cluster->with_daemons};
+    *asker = (struct asker){self, call->ticket, call->cluster->with_daemons};
     if (raftd_leads(self) || level_is_old(raftd_catalog(self)) ||
         bus_request(leader_link(raftd_leader(self)), &out, LEADER_MS, on_leader, asker, NULL) !=
             0) {

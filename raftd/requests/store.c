@@ -23,6 +23,7 @@
 #include "raftd/store/claim.h"
 #include "raftd/store/master_keys.h"
 #include "raftd/store/object_store.h"
+#include "raftd/base/changes.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/copy.h"
 
@@ -222,7 +223,10 @@ static void on_checked(void *ud, enum bus_outcome outcome, const struct bus_mess
 {
     struct check *check = ud;
     char detail[600];
-    if (outcome != BUS_OK) {
+    int error = changes_check(raftd_changes(check->raftd), check->ticket);
+    if (error != 0) {
+        handle_refuse(check->raftd, check->ticket, error, NULL);
+    } else if (outcome != BUS_OK) {
         handle_refuse(check->raftd, check->ticket, ERR_TIER_UNAVAILABLE,
                       "tierd did not finish the test");
     } else if (reply->status != 0) {

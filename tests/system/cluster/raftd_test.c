@@ -19,7 +19,10 @@
 #include "common/bus/bus.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/scan.h"
+#include "common/wire/stamp.h"
 #include "tests/system/lib/raftd_process.h"
 
 enum { CLIENT_WAIT_MS = 9000, NAME_MAX_ = 64 };
@@ -279,7 +282,7 @@ static void client_send(struct client *self, int type, struct span meta, void *u
     struct waiting *waiting = MEM_NEW(struct waiting);
     waiting->client = self;
     waiting->ud = ud;
-    struct bus_outgoing out = {.type = (uint16_t) type, .meta = meta};
+    struct bus_outgoing out = {.type = (uint16_t) type, .meta = meta, .expires = stamp_is_in(meta)};
     ck_assert_int_eq(bus_request(self->link, &out, CLIENT_WAIT_MS, client_on_done, waiting, NULL),
                      0);
 }
@@ -770,6 +773,77 @@ TEST_WITHIN(raftd_releases_its_journal_and_still_survives_the_loss_of_its_databa
     client_close(&client);
     raftd_process_stop(&server);
     mem_free(ledger);
+}
+
+/* Send a change of the stream "orders", which arrived at its frontd `age_ms` ago. */
+static int ask_stamped(struct client *self, int type, struct stamp stamp, uint64_t age_ms)
+{
+    LOCAL_BUF(meta);
+    if (type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE) {
+        Railgun__Ensure ensure = ensure_of_stream("orders");
+        pack_ensure(&meta, &ensure);
+    } else {
+        VIEW_WRITE(&meta, catalog_delete,
+                   WITH_MESSAGE(delete_, delete, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                .name = span_of("orders")));
+    }
+    stamp.patience_ms = CLIENT_WAIT_MS + age_ms;
+    stamp_append(&meta, &stamp);
+    return client_ask(self, type, buf_span(&meta));
+}
+
+TEST_WITHIN(a_repeated_change_gets_its_first_result_also_after_a_restart, 60)
+{
+    enum {
+        ENSURE = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
+        DELETE = RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE
+    };
+    const struct stamp refused = {.origin = 7, .number = 1, .oldest = 1, .again = true};
+    const struct stamp create = {.origin = 7, .number = 2, .oldest = 1};
+    struct raftd_process server = raftd_process_new();
+    struct client client;
+    LOCAL_BUF(first);
+    client_open(&client, &server, false);
+    ck_assert_int_eq(ask_stamped(&client, DELETE, refused, 0), ERR_NOT_FOUND);
+    ck_assert_int_eq(ask_stamped(&client, ENSURE, create, 0), 0);
+    buf_set(&first, buf_span(&client.meta));
+    ck_assert_uint_eq(ensure_ok_view(buf_span(&first)).result, RAILGUN__ENSURE_OK__RESULT__CREATED);
+    for (int round = 0; round < 2; round++) { /* from the database, and from the log */
+        raftd_process_stop(&server);
+        client_run(&client, is_down, NULL);
+        if (round == 1) {
+            raftd_process_remove_database(&server);
+        }
+        raftd_process_start(&server);
+        client_run(&client, is_up, NULL);
+        struct stamp overtaken = refused;
+        overtaken.again = false;
+        ck_assert_int_eq(ask_stamped(&client, DELETE, overtaken, 0), ERR_NOT_FOUND);
+        ck_assert_int_eq(ask_stamped(&client, ENSURE, create, 0), 0);
+        ck_assert(span_equal(buf_span(&client.meta), buf_span(&first)));
+    }
+    client_close(&client);
+    raftd_process_stop(&server);
+}
+
+TEST_WITHIN(a_late_deletion_is_superseded_by_a_later_ensure_that_changes_nothing, 60)
+{
+    enum {
+        ENSURE = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
+        DELETE = RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE
+    };
+    struct raftd_process server = raftd_process_new();
+    struct client client;
+    client_open(&client, &server, false);
+    ck_assert_int_eq(ask_stamped(&client, ENSURE, (struct stamp){.origin = 1, .number = 1}, 0), 0);
+    struct stamp late = {
+        .origin = 1, .number = 2, .revision = ensure_ok_view(buf_span(&client.meta)).revision};
+    ck_assert_int_eq(ask_stamped(&client, ENSURE, (struct stamp){.origin = 2, .number = 1}, 0), 0);
+    ck_assert_int_eq(ask_stamped(&client, DELETE, late, 30000), ERR_SUPERSEDED);
+    late.origin = 2; /* it came after that Ensure, at the same frontd */
+    ck_assert_int_eq(ask_stamped(&client, DELETE, late, 30000), 0);
+    client_close(&client);
+    raftd_process_stop(&server);
 }
 
 static bool has_settled(const struct client *self, const void *ud)
