@@ -135,7 +135,8 @@ static void frontd_nodes_changed(struct frontd *self, struct span changes)
 
 static void frontd_catalog_changed(struct frontd *self)
 {
-    lines_follow_catalog(self->lines, catalog_revision(self->catalog), false);
+    lines_follow_catalog(self->lines, catalog_revision(self->catalog),
+                         catalog_has_level(self->catalog, CLUSTER_LEVEL_SEVEN));
     if (!catalog_is_known(self->catalog)) {
         return;
     }

@@ -71,7 +71,7 @@ static unsigned of_repair(struct span repair)
     bool changes = step == RAILGUN__REPAIR__STEP__CHOOSE ||
                    step == RAILGUN__REPAIR__STEP__CATCH_UP ||
                    step == RAILGUN__REPAIR__STEP__GIVE_UP;
-    return changes ? 0 : REPEAT_READS;
+    return changes ? REPEAT_STAMPED : REPEAT_READS;
 }
 
 static unsigned of_cluster(struct span body)

@@ -350,6 +350,12 @@ void upstream_recall(struct upstream *self, struct request *request)
     }
 }
 
+void upstream_abandon(struct upstream *self, struct request *request)
+{
+    upstream_recall(self, request);
+    upstream_end(self, request, BUS_UNKNOWN, NULL);
+}
+
 void upstream_tell(struct upstream *self, struct request *request, const struct bus_outgoing *out)
 {
     INVARIANT(request->done == NULL);

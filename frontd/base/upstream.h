@@ -68,6 +68,8 @@ void upstream_ask(struct upstream *self, struct request *request, const struct b
                   uint64_t timeout_ms);
 /* Withdraw a request that has no outcome yet: `done` is not called. */
 void upstream_recall(struct upstream *self, struct request *request);
+/* Wait no longer for the answer to a request that was sent: end it with BUS_UNKNOWN. */
+void upstream_abandon(struct upstream *self, struct request *request);
 /* Copy a small body, so that a request that waits does not keep a large read buffer in memory. */
 void request_copy_body(struct request *request);
 /* Send a one-way event after the queued requests; it is dropped if the session ends first. Takes

@@ -24,6 +24,13 @@ static bool report_end(struct request *request, enum bus_outcome outcome,
                        const struct bus_message *reply)
 {
     struct channel *channel = channel_of_request(request);
+    bool has_lost_member = outcome == BUS_OK &&
+                           (reply->status == ERR_NOT_DELIVERED || reply->status == ERR_NOT_LEADER);
+    if (has_lost_member && channel != NULL && channel->comeback.token != 0 &&
+        channel->logd == request->upstream && !channel->is_ephemeral) {
+        channel_follow_leader(channel); /* the refusal has come before the news */
+        channel = channels_find(request->frontd->channels, request->consumer);
+    }
     bool is_ok = outcome == BUS_OK && reply->status == 0;
     bool is_ack = request->answer == RAILGUN__FRAME__BODY_ACK_OK;
     if (!is_ok && channel != NULL && channel->comeback.is_keeping &&
@@ -39,8 +46,7 @@ static bool report_end(struct request *request, enum bus_outcome outcome,
     if (is_ok && is_ack && channel != NULL && channel->comeback.token != 0) {
         ledger_answered(&channel->comeback.ledger, reply->meta);
     }
-    if (channel != NULL && channel->comeback.token != 0 && outcome == BUS_OK &&
-        (reply->status == ERR_NOT_DELIVERED || reply->status == ERR_NOT_LEADER)) {
+    if (channel != NULL && channel->comeback.token != 0 && has_lost_member) {
         /* the next leader goes by the ledger, so the messages may not come again */
         session_fail_request(request, ERR_TIMEOUT, "the stream's leader was lost");
     } else {

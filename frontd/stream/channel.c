@@ -247,6 +247,22 @@ void channels_retry_later(struct channels *self)
     loop_timer_ensure(self->frontd->loop, &self->retry_timer, RETRY_MS);
 }
 
+/* The former leader may answer late or never. So end the Acks and Extends that it has, while they
+ * can still be repeated at the next leader (rgp/ack.c). */
+static void channel_abandon_reports(const struct channel *self)
+{
+    if (!self->comeback.is_keeping) {
+        return;
+    }
+    LIST_EACH (struct request, request, &self->session->requests, of_session) {
+        bool is_report = request->answer == RAILGUN__FRAME__BODY_ACK_OK ||
+                         request->answer == RAILGUN__FRAME__BODY_EXTEND_OK;
+        if (is_report && request->consumer == self->consumer && request->bus_id != 0) {
+            upstream_abandon(request->upstream, request);
+        }
+    }
+}
+
 /* Attach channels again after a new session to logd began. Do it in the order in which the
  * consumers first came, so that those of an exclusive group keep their place. */
 static void channels_attach_lost(struct channels *self)
@@ -263,6 +279,7 @@ static void channels_attach_lost(struct channels *self)
     for (size_t i = 0; i < count; i++) {
         channel = channels_find(self, consumers[i]);
         if (channel != NULL && channel->sm.state == CHANNEL_LOST) {
+            channel_abandon_reports(channel);
             channel_attach(channel); /* channel_attach may remove the channel */
         }
     }

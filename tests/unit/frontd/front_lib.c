@@ -18,6 +18,7 @@
 #include "common/store/fs.h"
 #include "common/wire/batch.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/frame.h"
 #include "common/wire/mode.h"
@@ -495,6 +496,9 @@ static void logd_attach(struct front *front, const struct bus_message *message)
     /* The real logd sends the field `spec`, too. frontd must replace it by the spec in the
      * catalogue. */
     pb_append_bytes(&meta, 7, span_make(NULL, 0));
+    if (front->member_token != 0) {
+        VIEW_WRITE(&meta, consume_ok, .token = front->member_token, .kept = seen->attaches > 1);
+    }
     if (is_nameless) {
         pb_append_bytes(&meta, 11, span_of("e-made"));
     }
@@ -627,7 +631,7 @@ static bool fake_leaves_to_test(struct fake *fake, const struct bus_message *mes
     bool is_publish = message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
     if (!fake->is_manual || (!is_publish && message->type != RAILGUN__BUS_TYPE__BUS_LOG_PURGE &&
                              message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL &&
-                             message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO &&
+                             message->type != RAILGUN__BUS_TYPE__BUS_LOG_ACK &&
                              message->type != RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE)) {
         return false;
     }

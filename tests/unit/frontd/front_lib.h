@@ -35,7 +35,7 @@ struct fake {
     struct bus *bus;       /* NULL: not running */
     struct bus_link *link; /* the link to frontd */
     unsigned ups;
-    bool is_manual; /* the test answers publishes, purges, deletions and requests about groups */
+    bool is_manual; /* the test answers publishes, acks, purges, deletions and GroupControl */
     struct fake_request asked[32];
     unsigned asked_count;
 };
@@ -96,10 +96,11 @@ struct front {
     struct logd_seen seen;
     uint64_t window_bytes; /* used by the next logd's bus; 0: the default */
     uint32_t window_messages;
-    bool hold_credit;    /* logd returns no credit */
-    bool hold_publishes; /* leave publishes without an answer */
-    bool hold_purges;    /* leave purges without an answer */
-    int publish_error;   /* answer publishes with this error */
+    bool hold_credit;      /* logd returns no credit */
+    bool hold_publishes;   /* leave publishes without an answer */
+    bool hold_purges;      /* leave purges without an answer */
+    int publish_error;     /* answer publishes with this error */
+    uint64_t member_token; /* with it, consumers can return to their members */
     uint64_t next_offset;
     uint32_t read_records; /* number of records in the answer to Read */
     uint64_t stored_bytes; /* of each namespace that frontd asks about */
