@@ -6,7 +6,7 @@
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 
-enum { ROUND_MS = 500, QUESTION_MS = 2000, SILENT_ROUNDS = 3, HOPE_ROUNDS = 16 };
+enum { ROUND_MS = 500, QUESTION_MS = 2000, SILENT_ROUNDS = 3 };
 
 struct candidate {
     struct standby *of;
@@ -76,11 +76,6 @@ static bool is_possible(const struct standby *self)
     return bus_next_node(self->frontd->bus, 0) != 0;
 }
 
-bool standby_is_expected(const struct standby *self)
-{
-    return self != NULL && is_possible(self) && self->own.rounds < HOPE_ROUNDS;
-}
-
 static void begin_round(struct wheel_timer *timer, void *ud)
 {
     struct standby *self = ud;
@@ -102,7 +97,7 @@ static void begin_round(struct wheel_timer *timer, void *ud)
 
 bool standby_on_up(struct standby *self, const struct bus_link *link)
 {
-    if (self == NULL || self->other.raftd == NULL || !upstream_notice(self->other.raftd, link)) {
+    if (self->other.raftd == NULL || !upstream_notice(self->other.raftd, link)) {
         return false;
     }
     ask(&self->other);
@@ -111,7 +106,7 @@ bool standby_on_up(struct standby *self, const struct bus_link *link)
 
 bool standby_on_down(struct standby *self, const struct bus_link *link)
 {
-    if (self == NULL || self->other.raftd == NULL || !upstream_is(self->other.raftd, link)) {
+    if (self->other.raftd == NULL || !upstream_is(self->other.raftd, link)) {
         return false;
     }
     self->use(self->ud, self->own.raftd);

@@ -1,6 +1,5 @@
-/* standby: finds a working raftd for a gateway whose own raftd hangs, is down, or does not reach the
- * catalogue's leader. Railgun's libraries turn to another node in that case, but Kafka's clients
- * stay with their coordinator and their controller, and AMQP's with their node. */
+/* standby: finds a working raftd for a frontd whose own raftd hangs, is down, or does not reach the
+ * catalogue's leader. So the frontd's clients do not notice that fault. */
 #ifndef FRONTD_CATALOG_STANDBY_H
 #define FRONTD_CATALOG_STANDBY_H
 
@@ -18,10 +17,7 @@ struct standby *standby_new(struct frontd *frontd, struct upstream *own,
 /* Call it after the bus was closed. Accepts NULL. */
 void standby_destroy(struct standby **self);
 
-/* If the own raftd does not work, is another one likely to be found soon? Accepts NULL. */
-bool standby_is_expected(const struct standby *self);
-
-/* Handle bus events. Return true if the link leads to the raftd of another node. Accept NULL. */
+/* Handle bus events. Return true if the link leads to the raftd of another node. */
 bool standby_on_up(struct standby *self, const struct bus_link *link);
 bool standby_on_down(struct standby *self, const struct bus_link *link);
 

@@ -198,8 +198,8 @@ static void status_ask(struct request *request, struct span body)
 {
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_STATUS};
     buf_append(&request->keep, body);
-    if (bus_request(upstream_link(to_raftd_upstream(request->frontd->raftd)), &out, PROBE_MS,
-                    probe_done, request, NULL) != 0) {
+    if (bus_request(upstream_link(to_raftd_own(request->frontd->raftd)), &out, PROBE_MS, probe_done,
+                    request, NULL) != 0) {
         probe_done(request, BUS_FAILED, NULL);
     }
 }
