@@ -48,8 +48,10 @@ static void on_results(void *ud, struct gateway_results *results)
 
 static void rig_begin(struct rig *rig)
 {
+    static struct session session;
     struct gateway_client *client = MEM_NEW(struct gateway_client);
-    *client = (struct gateway_client){.asked = hash64_new(), .is_working = true};
+    *client =
+        (struct gateway_client){.session = &session, .asked = hash64_new(), .is_working = true};
     list_init(&client->queue);
     *rig = (struct rig){client, .consumers = {client, .channels_above = 10, .channel_count = 3},
                         .consumer.of = &rig->consumers};
