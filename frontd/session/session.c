@@ -391,15 +391,14 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
     }
     /* With several replicas, the leader hears of a change from the others. The only one may be on
      * this node, and hear of nobody. */
-    if (!stream->is_replicated && freshness_is_stuck(frontd->freshness) &&
-        freshness_lacks_stream(frontd->freshness, stream->log_group)) {
-        return frame_refuse(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
+    bool may_have_changed = !stream->is_replicated && freshness_is_stuck(frontd->freshness) &&
+                            freshness_lacks_stream(frontd->freshness, stream->log_group);
+    bool is_other = pin.size != 0 && !span_equal(pin, uuid_span(&stream->id));
+    int result = may_have_changed || is_other ? frame_await_leader(self, view) : 0;
+    if (result != 0) {
+        return result;
     }
-    if (pin.size != 0 && !span_equal(pin, uuid_span(&stream->id))) {
-        int result = frame_await_leader(self, view); /* the client may know a newer stream */
-        if (result != 0) {
-            return result;
-        }
+    if (is_other) {
         LOCAL_BUF(body);
         answer_error_body(&body, ERR_STREAM_CHANGED, NULL);
         pb_append_bytes(&body, ERROR__STREAM_ID, uuid_span(&stream->id));
