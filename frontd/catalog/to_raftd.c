@@ -1,6 +1,6 @@
 /* to_raftd: see the header. Owns the connection to raftd, and the requests that wait until the
- * catalogue reaches a revision. While raftd is away, the last known catalogue stays in use, and a
- * gateway turns to the raftd of another node (standby.h). */
+ * catalogue reaches a revision. While raftd is away, the last known catalogue stays in use, and
+ * frontd turns to the raftd of another node (standby.h). */
 #include "frontd/catalog/to_raftd.h"
 
 #include "common/base/err.h"
@@ -34,7 +34,8 @@ struct to_raftd {
     struct upstream *own;      /* the raftd of this node */
     struct upstream *upstream; /* the raftd in use */
     struct line line;          /* to the raftd in use */
-    struct standby *standby;   /* NULL: this frontd serves neither Kafka nor AMQP */
+    struct line own_line;      /* for requests that the raftd of this node answers itself */
+    struct standby *standby;
     bool has_switched; /* changes belong to an earlier watch until the new one is answered */
     struct wheel_timer watch_timer;
     bool is_watch_open;  /* the watch was sent, but not answered yet */
@@ -102,11 +103,10 @@ struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events even
     };
     self->upstream = self->own = upstream_new(&options);
     line_init(&self->line, self->own);
+    line_init(&self->own_line, self->own);
     frontd->barrier = barrier_new(frontd, &self->upstream);
     frontd->catch_up = catch_up_new(frontd, events.on_change);
-    if (frontd->settings->kafka.is_enabled || frontd->settings->amqp.is_enabled) {
-        self->standby = standby_new(frontd, self->own, &options, use_raftd, self);
-    }
+    self->standby = standby_new(frontd, self->own, &options, use_raftd, self);
     return self;
 }
 
@@ -148,6 +148,7 @@ void to_raftd_destroy(struct to_raftd **self)
     }
     struct wheel *wheel = loop_wheel(raftd->frontd->loop);
     line_release(&raftd->line);
+    line_release(&raftd->own_line);
     standby_destroy(&raftd->standby);
     upstream_bus_closed(raftd->own);
     upstream_destroy(&raftd->own);
@@ -160,6 +161,11 @@ void to_raftd_destroy(struct to_raftd **self)
 struct upstream *to_raftd_upstream(const struct to_raftd *self)
 {
     return self->upstream;
+}
+
+struct upstream *to_raftd_own(const struct to_raftd *self)
+{
+    return self->own;
 }
 
 uint64_t to_raftd_nodes_ms(const struct to_raftd *self)
@@ -176,7 +182,9 @@ void to_raftd_ask(struct to_raftd *self, struct request *request, uint16_t type,
 {
     struct bus_outgoing out = {.type = type, .meta = meta};
     if (!request->is_session_bound) {
-        line_ask(&self->line, request, &out, 0);
+        uint32_t op = type == RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER ? cluster_view(meta).op : 0;
+        bool is_local = op == RAILGUN__CLUSTER__OP__STATUS || op == RAILGUN__CLUSTER__OP__RECOVER;
+        line_ask(is_local ? &self->own_line : &self->line, request, &out, 0);
         return;
     }
     bool is_about_node = type == RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN;

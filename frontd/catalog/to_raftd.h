@@ -24,6 +24,8 @@ void to_raftd_destroy(struct to_raftd **self);
 
 /* The raftd in use. */
 struct upstream *to_raftd_upstream(const struct to_raftd *self);
+/* The raftd of this node, for questions about this node. */
+struct upstream *to_raftd_own(const struct to_raftd *self);
 bool to_raftd_has_room(struct to_raftd *self);
 /* When the list of nodes last arrived, by the loop's clock; 0: never. */
 uint64_t to_raftd_nodes_ms(const struct to_raftd *self);

@@ -275,7 +275,7 @@ int describe_node(struct session *self, const struct frame_view *view, bool is_c
     if (result != 0) {
         return result;
     }
-    ask_upstream(gathering, to_raftd_upstream(frontd->raftd));
+    ask_upstream(gathering, to_raftd_own(frontd->raftd));
     size_t first = 0; /* the first logd is the one of our own node */
     ask_upstream(gathering, to_logd_next(frontd->logd, &first));
     ask_routerds(gathering);

@@ -236,10 +236,10 @@ def test_a_node_of_a_cluster_knows_what_changed_during_its_stall(_: Node) -> Non
         play(GATEWAY + NATIVE + STORED, first, last, "logd")
 
 
-def test_without_its_raftd_a_node_denies_nothing_and_goes_on(_: Node) -> None:
-    with cluster(request_timeout="4s") as (first, _second, last):
+def test_a_node_whose_raftd_hangs_uses_that_of_another(_: Node) -> None:
+    with cluster() as (first, _second, last):
         link = Link(last, "")
-        for name in "old", "back", "jobs":
+        for name in "old", "back":
             first.adminctl("stream", "ensure", name)
         first.adminctl("stream", "delete", "back", "--yes", "back")
         with stall(last, "raftd"):
@@ -247,12 +247,10 @@ def test_without_its_raftd_a_node_denies_nothing_and_goes_on(_: Node) -> None:
                 first.adminctl("exchange", "ensure", "new")
             first.adminctl("stream", "undelete", "back")
             link.send("es_publish", {"exchange": "new", "messages": {"topic": "a"}}, 0, CORR)
-            assert outcome(link) == "NO_QUORUM"
+            assert outcome(link) == "OK"
             link.send("publish", {"stream": "back", "batch": BATCH}, 0, CORR)
-            assert outcome(link) == "NO_QUORUM"
-            first.adminctl("group", "ensure", "jobs", "new")
-            link.send("describe", {"kind": "GROUP", "name": "jobs", "group": "new"}, 0, CORR)
-            assert outcome(link) == "NO_QUORUM"
+            assert outcome(link) == "OK"
+            last.adminctl("group", "ensure", "old", "new")
             last.adminctl("pub", "old", "x")
 
 

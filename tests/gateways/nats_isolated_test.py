@@ -1,4 +1,4 @@
-"""NATS clients of a node whose catalogue is outdated, or that is cut off from the other two."""
+"""NATS clients of a node whose raftd hangs, or that is cut off from the other two."""
 
 import signal
 import subprocess
@@ -31,15 +31,16 @@ def subscriber(node: Node, subject: str = "news") -> Raw:
     return client
 
 
-def check_an_outdated_node_takes_no_clients(cluster: Cluster) -> None:
+def check_a_node_whose_raftd_hangs_keeps_its_clients(cluster: Cluster) -> None:
     first, _, third = cluster.nodes
     client = subscriber(third)
+    before = len(third.log())
     with cluster.hang(2, "raftd"):
-        assert client.ask("PUB news 0\r\n\r\n") == NEWS  # it lacks nothing yet
+        assert client.ask("PUB news 0\r\n\r\n") == NEWS
+        wait_for(lambda: "the raftd of this node does not work" in third.log()[before:])
         wait_for(lambda: "config" in Raw(first).request("$JS.API.STREAM.CREATE.orders"))
-        read_to_the_end(client)
-        assert not is_let_in(third)
-    wait_for(lambda: is_let_in(third))
+        assert client.request("$JS.API.STREAM.NAMES")["streams"] == ["orders"]
+        assert is_let_in(third)
     assert Raw(third).request("orders")["seq"] == 1
 
 
@@ -95,7 +96,7 @@ def main() -> None:
         cluster = Cluster(stack, "--nats")
         wait_for(lambda: all(len(Raw(node).info["connect_urls"]) == 2 for node in cluster.nodes))
         for check in (
-            check_an_outdated_node_takes_no_clients,
+            check_a_node_whose_raftd_hangs_keeps_its_clients,
             check_all_serve_without_a_leader_of_the_catalogue,
             check_a_cut_off_node_serves_only_those_who_come_back,
             check_nats_js_leaves_a_cut_off_node,

@@ -38,7 +38,7 @@ void shared_status_ask(struct shared_status *self)
                                .meta = buf_span(&body)};
     self->asked_ms = now_ms;
     self->is_asking = true;
-    if (bus_request(upstream_link(to_raftd_upstream(frontd->raftd)), &out,
+    if (bus_request(upstream_link(to_raftd_own(frontd->raftd)), &out,
                     frontd->settings->request_timeout_ms, on_status, self, NULL) != 0) {
         on_status(self, BUS_FAILED, NULL);
     }
