@@ -318,7 +318,8 @@ enum barrier_state session_check_barrier(struct session *self, struct barrier_wa
                                          uint64_t patience_ms)
 {
     const struct frontd *frontd = self->frontd;
-    if (frontd->peers->node_count <= 1 && __builtin_popcountll(frontd->frontds_live) == 1) {
+    if (frontd->peers->node_count <= 1 && __builtin_popcountll(frontd->frontds_live) == 1 &&
+        !freshness_is_stuck(frontd->freshness)) {
         wait->has_failed = false;
         return BARRIER_PASSED;
     }
