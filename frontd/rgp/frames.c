@@ -230,6 +230,10 @@ int session_take(struct session *self, const struct frame_view *view, struct pay
         return frame_refuse(self, view, ERR_UNKNOWN_FRAME, NULL);
     }
     int result = frame_admit(self, view, kind);
+    const char *problem = result == 0 ? patience_problem(self, view) : NULL;
+    if (problem != NULL) {
+        return frame_refuse(self, view, ERR_NO_QUORUM, problem);
+    }
     /* quotas limit only publishes, replies and transactions */
     bool is_limited = self->quota != NULL && (kind->verb == ACCESS_PUB || kind->has_quota);
     if (result == 0 && is_limited) {
@@ -275,33 +279,52 @@ static bool is_for_cluster_commands(const struct frame_view *view)
            view->field == BODY(AUTH) || view->field == BODY(PING) || view->field == BODY(PONG);
 }
 
-int session_frame(void *ud, struct span frame, struct payload *owner)
+static int frame_dispatch(struct session *self, const struct frame_view *view,
+                          struct payload *owner)
 {
-    struct session *self = ud;
-    struct frame_view view;
-    int result = frame_parse(frame, &view);
-    if (result != 0) {
-        return result;
-    }
+    int result = 0;
     if (self->address.refusal != 0 && limits_admit(self->frontd->limits, &self->address) != 0) {
         conn_fail(self->conn, self->address.refusal, "too many connections");
         return 0;
     }
-    if (conn_state(self->conn) == CONN_CONNECTED && view.field != BODY(HELLO)) {
+    if (conn_state(self->conn) == CONN_CONNECTED && view->field != BODY(HELLO)) {
         conn_fail(self->conn, ERR_HELLO_REQUIRED, NULL);
         return 0;
     }
-    if (!catalog_has_old_level(self->frontd->catalog) || is_for_cluster_commands(&view)) {
-        result = partitions_frame(self, &view, owner, session_admit, session_take);
+    if (!catalog_has_old_level(self->frontd->catalog) || is_for_cluster_commands(view)) {
+        result = partitions_frame(self, view, owner, session_admit, session_take);
     } else if (frontd_is_starting(self->frontd)) {
         result = ERR_AGAIN; /* the catalogue's leader may be raising the level just now */
     } else {
-        result = frame_refuse(self, &view, ERR_NO_QUORUM, OLD_LEVEL_REFUSAL);
+        result = frame_refuse(self, view, ERR_NO_QUORUM, OLD_LEVEL_REFUSAL);
     }
     if (result != ERR_AGAIN) {
         self->wait = (struct barrier_wait){0};
     }
     return result == FRAME_ANSWERED ? 0 : result;
+}
+
+int session_frame(void *ud, struct span frame, struct payload *owner)
+{
+    struct frame_view view;
+    int result = frame_parse(frame, &view);
+    return result != 0 ? result : frame_dispatch(ud, &view, owner);
+}
+
+int session_input_frame(void *ud, struct span frame, struct payload *owner)
+{
+    struct session *self = ud;
+    struct frame_view view;
+    uint32_t timeout_ms = 0;
+    int result = frame_parse_timed(frame, &view, &timeout_ms);
+    if (result != 0) {
+        return result;
+    }
+    self->patience = patience_of_input(self, timeout_ms);
+    self->patience.is_awaited = timeout_ms != 0;
+    result = frame_dispatch(self, &view, owner);
+    self->patience = (struct patience){0};
+    return result;
 }
 
 static void session_room(void *ud)
@@ -359,7 +382,7 @@ static void session_closed(void *ud)
 }
 
 static const struct conn_events session_events = {
-    .on_frame = session_frame,
+    .on_frame = session_input_frame,
     .on_room = session_room,
     .on_closed = session_closed,
 };

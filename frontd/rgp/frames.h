@@ -23,6 +23,9 @@ bool session_open_owner(struct frontd *frontd, int fd, const struct limits_addre
  * conn_events.on_frame: 0 also for a frame that was refused. Never call it from inside an
  * outlet. */
 int session_frame(void *session, struct span frame, struct payload *owner);
+/* The same for a frame that the client itself has written, and that is taken from its connection
+ * just now. It sets session->patience, which a caller of session_frame does itself. */
+int session_input_frame(void *session, struct span frame, struct payload *owner);
 /* The last step of session_frame, for a frame in which each name means one stream (partitions.h):
  * check rights and quotas, and call the frame's handler. */
 session_handler_fn session_take;

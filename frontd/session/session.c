@@ -285,6 +285,11 @@ int session_request(struct session *self, const struct frame_view *view, request
     request->channel = view->channel;
     request->corr = view->corr;
     request->may_miss_group = self->wait.has_failed;
+    if (patience_applies(self, view)) {
+        request->arrived_ms = self->patience.arrived_ms;
+        request->deadline_ms = self->patience.deadline_ms;
+        request->is_awaited = self->patience.is_awaited;
+    }
     session_corr_open(self, view->corr);
     list_push_back(&self->requests, &request->of_session);
     self->request_count++;

@@ -135,7 +135,7 @@ static int pass_frame(struct socket *self, struct span frame)
     int result = ERR_OVERLOADED;
     if (copy != NULL) {
         memcpy(payload_data(copy), frame.data, frame.size);
-        result = session_frame(self->session, payload_span(copy), copy);
+        result = session_input_frame(self->session, payload_span(copy), copy);
     }
     payload_unref(&copy);
     return result;

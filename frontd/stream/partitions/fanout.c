@@ -18,6 +18,7 @@ struct queued {
     struct payload *bytes;
     uint64_t window_bytes;
     enum job_sender sender;
+    const struct job *job; /* NULL: the frame gets no answer */
 };
 
 struct asked {
@@ -33,7 +34,7 @@ void fanout_wake(struct fanout *self, uint64_t in_ms)
 }
 
 static void enqueue(struct fanout *self, struct frame_view view, uint64_t window_bytes,
-                    enum job_sender sender)
+                    const struct job *job)
 {
     struct payload *bytes = payload_copy(view.body);
     if (bytes == NULL) {
@@ -42,8 +43,11 @@ static void enqueue(struct fanout *self, struct frame_view view, uint64_t window
     }
     struct queued *frame = MEM_NEW(struct queued);
     view.body = payload_span(bytes);
-    *frame = (struct queued){
-        .view = view, .bytes = bytes, .window_bytes = window_bytes, .sender = sender};
+    *frame = (struct queued){.view = view,
+                             .bytes = bytes,
+                             .window_bytes = window_bytes,
+                             .sender = job != NULL ? job->sender : JOB_OF_CLIENT,
+                             .job = job};
     list_push_back(&self->queue, &frame->of_queue);
     fanout_wake(self, 0);
 }
@@ -57,7 +61,7 @@ static void queued_free(struct queued *frame)
 
 void fanout_tell(struct fanout *self, uint32_t channel, uint32_t type, struct span body)
 {
-    enqueue(self, (struct frame_view){channel, 0, type, body}, 0, JOB_OF_CLIENT);
+    enqueue(self, (struct frame_view){channel, 0, type, body}, 0, NULL);
 }
 
 /* The parts of a frame are larger than the frame, which is all that the client has counted. */
@@ -88,9 +92,12 @@ bool fanout_flush(struct fanout *self)
             session->publish_bytes > session->frontd->settings->publish_window_bytes;
         session->is_on_errand = frame->sender == JOB_OF_ERRAND;
         session->is_own_frame = frame->sender == JOB_OF_SERVER;
+        const struct patience outer = session->patience;
+        session->patience = frame->job != NULL ? frame->job->patience : (struct patience){0};
         session_swap_wait(session, &frame->wait);
         int result = lacks_window ? ERR_AGAIN : self->handle(session, &frame->view, frame->bytes);
         session_swap_wait(session, &frame->wait);
+        session->patience = outer;
         session->is_on_errand = session->is_own_frame = false;
         if (result == ERR_AGAIN) {
             fanout_wake(self, AGAIN_MS);
@@ -167,6 +174,8 @@ static bool take(struct session_tap *tap, const struct frame_view *frame, const 
     struct job *job = asked->job;
     if (frame->field == BODY(ERROR) && job->error.size == 0) {
         buf_append(&job->error, frame->body);
+    } else if (frame->field != BODY(ERROR)) {
+        patience_extend(&job->patience, self->session->frontd);
     }
     if (job->kind->on_answer != NULL) {
         job->kind->on_answer(job, asked->tag, frame, batch);
@@ -184,7 +193,11 @@ void *job_new(struct fanout *fanout, const struct frame_view *view, const struct
 {
     struct job *self = mem_new(kind->size);
     bool is_own = session_is_marked(fanout->session, view->corr, SESSION_CORR_OWN);
-    *self = (struct job){kind, fanout, .channel = view->channel, .corr = view->corr,
+    *self = (struct job){kind,
+                         fanout,
+                         .channel = view->channel,
+                         .corr = view->corr,
+                         .patience = fanout->session->patience,
                          .marks = is_own ? SESSION_CORR_OWN : 0};
     list_push_back(&fanout->jobs, &self->of_fanout);
     fanout->job_count++;
@@ -200,7 +213,7 @@ void job_ask(struct job *self, uint32_t tag, uint32_t channel, uint32_t type, st
     *asked = (struct asked){self, tag};
     (void) hash64_put(fanout->asked, corr, asked); /* the key is new */
     self->open++;
-    enqueue(fanout, (struct frame_view){channel, corr, type, body}, window_bytes, self->sender);
+    enqueue(fanout, (struct frame_view){channel, corr, type, body}, window_bytes, self);
 }
 
 void job_start(struct job *self)
