@@ -314,7 +314,7 @@ int rg_ping(struct rg_client *client, uint64_t *ret_us)
     if (result < 0) {
         return result;
     }
-    struct call call = {.field = RAILGUN__FRAME__BODY_PING, .may_repeat = true};
+    struct call call = {.field = RAILGUN__FRAME__BODY_PING};
     uint64_t start_us = client_now_us();
     result = call_ask(client, &call, RAILGUN__FRAME__BODY_PONG);
     call_release(&call);

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
+#include "common/wire/repeat.h"
 
 #include "client/admin/admin.h"
 #include "client/admin/specs.h"
@@ -16,9 +17,9 @@ char *text_copy(const char *text)
 }
 
 int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *request,
-              bool may_repeat, uint32_t ok_field, ProtobufCMessage **ret_ok)
+              uint32_t ok_field, ProtobufCMessage **ret_ok)
 {
-    struct call call = {.field = field, .may_repeat = may_repeat};
+    struct call call = {.field = field};
     scan_pack(&call.body, request);
     int result = call_ask(client, &call, ok_field);
     if (result == 0) {
@@ -52,7 +53,7 @@ static int ensure(struct rg_client *client, Railgun__Kind kind, const char *name
     request->has_scope = kind != RAILGUN__KIND__KIND_EXCHANGE;
     request->scope = admin_scope((unsigned) request->mode);
     request->mode = (Railgun__Ensure__Mode) ((unsigned) request->mode & ~RG_ALL_PARTITIONS);
-    int result = ADMIN_ASK(client, ENSURE, request, true, &ok);
+    int result = ADMIN_ASK(client, ENSURE, request, &ok);
     if (result == 0 && ret_result != NULL) {
         /* both enums have the same numbers, but ours has no 0 */
         *ret_result = ok->result != 0 ? (enum rg_ensure_result) ok->result : RG_UNCHANGED;
@@ -182,7 +183,7 @@ int admin_describe(struct rg_client *client, const char *stream, const char *gro
     Railgun__Kind kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
     Railgun__Describe request = {MESSAGE(describe), WITH(kind, kind), .name = borrowed(stream),
                                  .group = borrowed(group), WITH(scope, admin_scope(0))};
-    return ADMIN_ASK(client, DESCRIBE, &request, true, ret_ok);
+    return ADMIN_ASK(client, DESCRIBE, &request, ret_ok);
 }
 
 int rg_stream_describe(struct rg_client *client, const char *stream,
@@ -263,7 +264,7 @@ static int admin_delete(struct rg_client *client, const char *function, const ch
     request->scope = admin_scope(flags);
     request->has_now = request->now = (flags & RG_NOW) != 0;
     request->has_allow_data_loss = request->allow_data_loss = (flags & RG_ALLOW_DATA_LOSS) != 0;
-    return result < 0 ? result : ADMIN_ASK(client, DELETE, request, false, &ok);
+    return result < 0 ? result : ADMIN_ASK(client, DELETE, request, &ok);
 }
 
 int rg_stream_delete_with(struct rg_client *client, const char *stream, unsigned flags)
@@ -313,7 +314,7 @@ int rg_stream_undelete(struct rg_client *client, const char *stream, const uint8
                                  .stream_id = binary_of(stream_id, sizeof(struct uuid))};
     LOCAL_MESSAGE(Railgun__UndeleteOk, ok);
     int result = admin_check(client, "rg_stream_undelete", stream != NULL);
-    return result < 0 ? result : ADMIN_ASK(client, UNDELETE, &request, true, &ok);
+    return result < 0 ? result : ADMIN_ASK(client, UNDELETE, &request, &ok);
 }
 
 int rg_exchange_ensure(struct rg_client *client, const char *exchange,
@@ -337,16 +338,6 @@ int rg_exchange_ensure(struct rg_client *client, const char *exchange,
     return ensure(client, RAILGUN__KIND__KIND_EXCHANGE, exchange, &request, ret_result);
 }
 
-/* Requests that change nothing, or can be repeated safely. */
-static bool field_may_repeat(uint32_t field)
-{
-    return field == RAILGUN__FRAME__BODY_READ || field == RAILGUN__FRAME__BODY_ENSURE ||
-           field == RAILGUN__FRAME__BODY_ENSURE_ALL || field == RAILGUN__FRAME__BODY_DESCRIBE ||
-           field == RAILGUN__FRAME__BODY_LIST || field == RAILGUN__FRAME__BODY_PENDING ||
-           field == RAILGUN__FRAME__BODY_UNDELETE || field == RAILGUN__FRAME__BODY_LOCK ||
-           field == RAILGUN__FRAME__BODY_PING;
-}
-
 static bool timers_have_ids(struct timers_view request)
 {
     struct batch_record record = {.id = request.id};
@@ -360,10 +351,8 @@ static bool timers_have_ids(struct timers_view request)
 
 int admin_ask_timers(struct rg_client *client, struct call *call)
 {
-    struct timers_view request = timers_view(buf_span(&call->body));
-    call->may_repeat =
-        request.op == RAILGUN__TIMERS__OP__GET || request.op == RAILGUN__TIMERS__OP__LIST;
-    return !call->may_repeat && timers_have_ids(request)
+    struct span body = buf_span(&call->body);
+    return !repeat_is_harmless(repeat_of_frame(call->field, body)) && timers_have_ids(timers_view(body))
                ? call_ask_with_id(client, call, RAILGUN__FRAME__BODY_TIMERS_OK)
                : call_ask(client, call, RAILGUN__FRAME__BODY_TIMERS_OK);
 }
@@ -396,7 +385,7 @@ int rg_raw_request(struct rg_client *client, uint32_t field, const void *body, s
     if (result < 0) {
         return result;
     }
-    struct call call = {.field = field, .may_repeat = field_may_repeat(field)};
+    struct call call = {.field = field};
     buf_append(&call.body, span_make(body, size));
     client_lock(client);
     bool is_too_large = size + FRAME_HEAD_SIZE_MAX > client->limits.frame_bytes_max;

@@ -24,14 +24,13 @@ static inline int admin_check(struct rg_client *client, const char *function, bo
 }
 
 /* Send a request, for example a Railgun__Purge, and unpack its answer: ADMIN_ASK(client, PURGE,
- * &purge, false, &purge_ok). Free the answer with SCAN_FREE in any case. Returns 0, or an error,
- * noted for rg_last_error. `may_repeat`: after a lost connection, the request may be sent again on
- * the next one. */
-#define ADMIN_ASK(client, NAME, request, may_repeat, ret_ok)                                       \
-    admin_ask((client), RAILGUN__FRAME__BODY_##NAME, &(request)->base, (may_repeat),               \
+ * &purge, &purge_ok). Free the answer with SCAN_FREE in any case. Returns 0, or an error, noted for
+ * rg_last_error. */
+#define ADMIN_ASK(client, NAME, request, ret_ok)                                       \
+    admin_ask((client), RAILGUN__FRAME__BODY_##NAME, &(request)->base,               \
               RAILGUN__FRAME__BODY_##NAME##_OK, (ProtobufCMessage **) (void *) (ret_ok))
 int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *request,
-              bool may_repeat, uint32_t ok_field, ProtobufCMessage **ret_ok);
+              uint32_t ok_field, ProtobufCMessage **ret_ok);
 
 /* Like call_ask, for a Timers request. It is sent again if it only reads, or has message IDs. */
 int admin_ask_timers(struct rg_client *client, struct call *call);

@@ -1,5 +1,4 @@
-/* dead_letters: lists, replays and drops the dead letters of a group. All requests are safe to
- * repeat after a lost connection. */
+/* dead_letters: lists, replays and drops the dead letters of a group. */
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
@@ -20,7 +19,7 @@ static int dead_ask(struct rg_client *client, const char *stream, const char *gr
     request->group = borrowed(group);
     request->has_op = true;
     request->op = op;
-    return ADMIN_ASK(client, DEAD_LETTERS, request, true, ret_ok);
+    return ADMIN_ASK(client, DEAD_LETTERS, request, ret_ok);
 }
 
 int rg_dead_letters_list(struct rg_client *client, const char *stream, const char *group,

@@ -13,7 +13,7 @@ static int dedup_ask(struct rg_client *client, const char *stream, Railgun__Dedu
         return result;
     }
     request->stream = borrowed(stream);
-    result = ADMIN_ASK(client, DEDUP, request, true, &ok);
+    result = ADMIN_ASK(client, DEDUP, request, &ok);
     if (result == 0 && ret_info != NULL) {
         *ret_info = (struct rg_dedup_info){
             .ids = ok->ids,

@@ -15,15 +15,13 @@ static int control(struct rg_client *client, const char *stream, const char *gro
     if (result < 0) {
         return result;
     }
-    bool may_repeat =
-        op == RAILGUN__GROUP_CONTROL__OP__PAUSE || op == RAILGUN__GROUP_CONTROL__OP__RESUME;
     request->stream = borrowed(stream);
     request->group = borrowed(group);
     request->scope = request->has_scope ? request->scope : admin_scope(0);
     request->has_scope = true;
     request->has_op = true;
     request->op = op;
-    return ADMIN_ASK(client, GROUP_CONTROL, request, may_repeat, ret_ok);
+    return ADMIN_ASK(client, GROUP_CONTROL, request, ret_ok);
 }
 
 static int control_switch(struct rg_client *client, const char *stream, const char *group,

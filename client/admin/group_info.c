@@ -174,7 +174,7 @@ int rg_group_pending(struct rg_client *client, const char *stream, const char *g
     LOCAL_MESSAGE(Railgun__PendingOk, ok);
     int result = admin_check(client, "rg_group_pending",
                              stream != NULL && group != NULL && ret_pending != NULL);
-    result = result < 0 ? result : ADMIN_ASK(client, PENDING, &request, true, &ok);
+    result = result < 0 ? result : ADMIN_ASK(client, PENDING, &request, &ok);
     if (result < 0) {
         return result;
     }
@@ -212,7 +212,7 @@ int rg_group_list(struct rg_client *client, const char *stream, const char *afte
                              UNLESS_0(limit, (uint32_t) min_u64(limit, LOOK_LIMIT_MAX))};
     LOCAL_MESSAGE(Railgun__ListOk, ok);
     int result = admin_check(client, "rg_group_list", ret_groups != NULL);
-    result = result < 0 ? result : ADMIN_ASK(client, LIST, &request, true, &ok);
+    result = result < 0 ? result : ADMIN_ASK(client, LIST, &request, &ok);
     if (result < 0) {
         return result;
     }

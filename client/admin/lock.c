@@ -38,7 +38,7 @@ static int lock_change(struct rg_client *client, const char *stream, const char 
                              UNLESS_0(unlock, unlock)};
     LOCAL_MESSAGE(Railgun__LockOk, ok);
     memcpy(&request.paths, &paths, sizeof(request.paths));
-    result = ADMIN_ASK(client, LOCK, &request, true, &ok);
+    result = ADMIN_ASK(client, LOCK, &request, &ok);
     if (result == 0 && ret_locked != NULL) {
         locked_fill(ok, ret_locked);
     }

@@ -13,7 +13,7 @@ int rg_stream_partitions(struct rg_client *client, const char *stream,
                                  WITH(partitions, true)};
     int result =
         admin_check(client, "rg_stream_partitions", stream != NULL && ret_partitions != NULL);
-    result = result == 0 ? ADMIN_ASK(client, DESCRIBE, &request, true, &ok) : result;
+    result = result == 0 ? ADMIN_ASK(client, DESCRIBE, &request, &ok) : result;
     if (result != 0 || ok->stream == NULL || ok->stream->n_partition_streams == 0) {
         return result != 0 ? result : error_note(ERR_PROTOCOL, "the answer cannot be read");
     }

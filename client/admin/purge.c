@@ -2,7 +2,6 @@
 
 #include "client/admin/admin.h"
 #include "client/base/to_wire.h"
-#include "client/conn/call.h"
 
 int rg_stream_purge(struct rg_client *client, const char *stream, const struct rg_purge *what,
                     struct rg_purged *ret_purged)
@@ -28,7 +27,7 @@ int rg_stream_purge_with(struct rg_client *client, const char *stream, const str
                               UNLESS_0(keep, what->keep),
                               UNLESS_0(forget_ids, what->forget_ids)};
     LOCAL_MESSAGE(Railgun__PurgeOk, ok);
-    result = ADMIN_ASK(client, PURGE, &request, false, &ok);
+    result = ADMIN_ASK(client, PURGE, &request, &ok);
     if (result == 0 && ret_purged != NULL) {
         *ret_purged = (struct rg_purged){
             .purged = ok->purged,
@@ -69,17 +68,15 @@ int rg_stream_remove(struct rg_client *client, const char *stream, const struct 
                                UNLESS_0(before, what->before),
                                UNLESS_0(keep, what->keep)};
     LOCAL_BUF(resume);
-    uint64_t began_us = client_now_us();
     do {
         LOCAL_MESSAGE(Railgun__RemoveOk, ok);
-        result = ADMIN_ASK(client, REMOVE, &request, false, &ok);
+        result = ADMIN_ASK(client, REMOVE, &request, &ok);
         if (result == 0) {
             *ret_removed += ok->removed;
             buf_set(&resume, span_make(ok->resume.data, ok->resume.len));
             request.has_resume = ok->has_resume;
             request.resume = binary_of(resume.data, resume.size);
-            began_us = client_now_us();
         }
-    } while (result == 0 ? request.has_resume : call_outwaits_scan(client, result, began_us));
+    } while (result == 0 && request.has_resume);
     return result;
 }

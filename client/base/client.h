@@ -102,6 +102,7 @@ struct call {
     struct deadline deadline;
     bool may_repeat; /* the request may be sent again on the next connection */
     bool is_sent;    /* the request was sent on this connection */
+    bool may_be_done; /* it is a change, and the answer to an earlier attempt was lost */
     bool is_open;
     int result;
     uint32_t ret_field;

@@ -7,6 +7,8 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/frame.h"
+#include "common/wire/repeat.h"
 #include "common/wire/scan.h"
 
 #include "client/base/to_wire.h"
@@ -17,16 +19,37 @@
 enum { CALL_RETRY_US_MIN = 20 * 1000, CALL_RETRY_US_MAX = 500 * 1000, SCAN_RETRY_US = 50 * 1000 };
 enum { ID_KNOWN_US = 60 * 1000 * 1000 }; /* a table of timers remembers IDs for longer */
 
+static unsigned call_traits(const struct call *call)
+{
+    return call->channel == 0 ? repeat_of_frame(call->field, buf_span(&call->body)) : 0;
+}
+
+/* The server gets this much less time for a change than the call has, so that its answer arrives:
+ * only the server knows whether anything was done. */
+static uint64_t call_margin_us(const struct rg_client *client, const struct call *call)
+{
+    enum { MARGIN_MS_MAX = 1000 };
+    uint64_t margin_us = min_u64(client->options.request_timeout_ms, 10 * MARGIN_MS_MAX) * 100;
+    return (call_traits(call) & REPEAT_STAMPED) != 0 ? margin_us : 0;
+}
+
 static void call_send(struct rg_client *client, struct call *call)
 {
+    uint64_t margin_us = call_margin_us(client, call);
+    uint64_t timeout_ms = 0;
+    if (margin_us != 0) {
+        uint64_t left_us = call->deadline.at_us - min_u64(client_now_us(), call->deadline.at_us);
+        timeout_ms = max_u64((left_us - min_u64(margin_us, left_us / 2)) / 1000, 1);
+    }
     call->is_sent = true;
-    conn_queue_frame(client, call->channel, call->pending.corr, call->field, buf_span(&call->body));
+    frame_append_timed(&client->conn.control, call->channel, call->pending.corr,
+                       (uint32_t) timeout_ms, call->field, buf_span(&call->body));
 }
 
 static void call_on_due(struct rg_client *client, struct deadline *due)
 {
     struct call *call = LIST_ENTRY(due, struct call, deadline);
-    call_finish(client, call, call->is_sent ? ERR_TIMEOUT : ERR_CLOSED, 0, (struct slice){0});
+    call_finish(client, call, call->is_sent || call->may_be_done ? ERR_TIMEOUT : ERR_CLOSED, 0, (struct slice){0});
 }
 
 void call_await(struct rg_client *client, struct call *call, uint64_t corr, uint64_t deadline_us)
@@ -132,6 +155,15 @@ int call_wait(struct rg_client *client, struct call *call, uint64_t deadline_us)
     return call->result;
 }
 
+/* Is the call repeated after this refusal? The server has repeated it for up to timeouts.request,
+ * but the call may have more time, or reach another node. An operator's questions about the cluster
+ * are not repeated, because the refusal is what the operator wants to know. */
+static bool call_outwaits(const struct call *call, int result)
+{
+    return call->may_repeat && is_passing(result) && call->field != RAILGUN__FRAME__BODY_CLUSTER &&
+           call->field != RAILGUN__FRAME__BODY_ACCESS && call->field != RAILGUN__FRAME__BODY_VERIFY;
+}
+
 static int call_ask_until(struct rg_client *client, struct call *call, uint32_t ok_field,
                           uint64_t deadline_us)
 {
@@ -147,8 +179,12 @@ static int call_ask_until(struct rg_client *client, struct call *call, uint32_t 
                 (void) error_note_body(result, call->ret_body.bytes);
                 (void) snprintf(refusal, sizeof(refusal), "%s", rg_last_error(client));
             }
-        } while (call->may_repeat && is_passing(result) &&
-                 call_pause_for_retry(client, deadline_us, &pause_us));
+        } while (call_outwaits(call, result) &&
+                 call_pause_for_retry(client, deadline_us - 2 * call_margin_us(client, call), &pause_us));
+    }
+    if (call->may_be_done && is_passing(result)) {
+        call->ret_field = 0; /* the last answer is not the result */
+        return error_note(ERR_TIMEOUT, "an answer was lost; then: %s", refusal);
     }
     bool is_up = client->state == CLIENT_UP;
     if (result < 0 && call->ret_field == RAILGUN__FRAME__BODY_ERROR) {
@@ -190,6 +226,7 @@ int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
     if (result != 0) {
         return result;
     }
+    call->may_repeat = repeat_is_harmless(call_traits(call));
     client_lock(client);
     result = call_ask_locked(client, call, ok_field);
     client_unlock(client);
@@ -266,6 +303,7 @@ void calls_lost(struct rg_client *client)
 {
     calls_fail_all(client, true, ERR_TIMEOUT);
     LIST_EACH (struct call, call, &client->calls, of_calls) {
+        call->may_be_done |= call->is_sent && (call_traits(call) & REPEAT_READS) == 0;
         call->is_sent = false;
     }
 }

@@ -16,8 +16,9 @@ void call_finish(struct rg_client *client, struct call *call, int result, uint32
 /* Send the call once and wait. Returns its result. Lock held. */
 int call_wait(struct rg_client *client, struct call *call, uint64_t deadline_us);
 /* Send the call and wait. Returns 0 with ret_body (owned by the call), or an error, which is noted
- * for rg_last_error. */
+ * for rg_last_error. The call is repeated if common/wire/repeat.h says that this does no harm. */
 int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field);
+/* The same with the lock held. The call is repeated only if the caller has set `may_repeat`. */
 int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_field);
 /* Like call_ask, for a change that a message ID makes count once. It is sent again, also after an
  * unknown outcome. If that stays unknown, the result is ERR_TIMEOUT. */

@@ -1,6 +1,6 @@
 // Keeps a client connected: chooses the node, reconnects, and lets requests wait meanwhile. Tells
 // its parts (publishers, consumers, subscriptions) what happens to the connection.
-import { Clock } from "./clock.js";
+import { Clock, TICK_MS } from "./clock.js";
 import {
   Code, RailgunError, abortable, errorOf, ignore, malformed, notify, onAbort, positive,
 } from "./errors.js";
@@ -64,7 +64,7 @@ interface Waiter {
   fail(error: unknown): void;
 }
 
-type Answer = Exclude<keyof Frame, "channel" | "corr">;
+type Answer = Exclude<keyof Frame, "channel" | "corr" | "timeoutMs">;
 const ADDRESSES_MAX = 32;
 const WAITERS_MAX = 1 << 18;
 const closed = () => new RailgunError(Code.CLOSED, "the client is closed");
@@ -414,7 +414,7 @@ export class Session {
     return () => this.#waiters.delete(waiter);
   }
 
-  #ask(frame: Frame, deadline: number, signal?: AbortSignal): Promise<Frame> {
+  #ask(frame: Frame, deadline: number, marginMs: number, signal?: AbortSignal): Promise<Frame> {
     let cancel = ignore;
     let stopListening = ignore;
     return new Promise<Frame>((resolve, reject) => {
@@ -422,7 +422,9 @@ export class Session {
       stopListening = onAbort(signal, () => reject(signal?.reason));
       let forget = ignore;
       const withdraw = this.whenReady(deadline, (link) => {
-        const corr = link.ask(frame, deadline,
+        const leftMs = deadline - TICK_MS - this.clock.now;
+        const timeoutMs = Math.min(Math.max(Math.floor(leftMs - marginMs), 1), 2 ** 31);
+        const corr = link.ask(marginMs > 0 ? { timeoutMs, ...frame } : frame, deadline,
           (answer) => answer instanceof RailgunError ? reject(answer) : resolve(answer));
         forget = () => link.forget(corr);
       }, reject);
@@ -440,6 +442,10 @@ export class Session {
   ): Promise<NonNullable<Frame[K]>> {
     let deadline = this.clock.deadline(this.timeoutMs + (how.waitMs ?? 0));
     let unknown: RailgunError | undefined; // a later refusal must not hide it
+    // The server gets less time for a change, so that its answer arrives: only the server knows
+    // whether anything was done. It does not begin the change after that time.
+    const isChange = how.once === true || frame.ensure !== undefined;
+    const marginMs = isChange ? Math.min(this.timeoutMs / 10, 1000) : 0;
     for (let attempt = 0; ; attempt++) {
       const began = this.clock.now;
       try {
@@ -448,19 +454,19 @@ export class Session {
         throw unknown ?? error;
       }
       try {
-        const body = (await this.#ask(frame, deadline, how.signal))[answer];
+        const body = (await this.#ask(frame, deadline, marginMs, how.signal))[answer];
         if (body) return body;
         throw malformed(`the answer is no ${answer}`);
       } catch (error) {
         if (!(error instanceof RailgunError) || FINAL.includes(error.code)) throw error;
-        if (how.hasId && error.outcomeUnknown) {
-          unknown = error;
-          deadline = Math.min(deadline, began + ID_KNOWN_MS);
-        }
+        if ((how.hasId || isChange) && error.outcomeUnknown) unknown = error;
+        if (how.hasId && error.outcomeUnknown) deadline = Math.min(deadline, began + ID_KNOWN_MS);
         const mayRepeat = error.outcomeUnknown ? !how.once
           : error.temporary && error.code !== Code.CORRUPT;
         const pauseMs = error.details.retryAfterMs ?? 0;
-        if (!mayRepeat || this.clock.now + pauseMs + 500 >= deadline) throw unknown ?? error;
+        if (!mayRepeat && isChange) throw error;
+        const isLate = this.clock.now + pauseMs + 500 + 2 * marginMs >= deadline;
+        if (!mayRepeat || isLate) throw unknown ?? error;
         this.#pausing++;
         await Promise.all([this.clock.sleep(pauseMs), this.clock.backOff(attempt, 500)]);
         this.#pausing--;

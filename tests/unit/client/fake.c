@@ -340,7 +340,7 @@ static void handle_default(struct fake *fake, const struct frame_view *view)
 static void take_frame(struct fake *fake, struct span frame)
 {
     struct frame_view view;
-    ck_assert_int_eq(frame_parse(frame, &view), 0);
+    ck_assert_int_eq(frame_parse_timed(frame, &view, &fake->last_timeout_ms), 0);
     ck_assert(view.field < FAKE_FIELDS);
     fake->last_corr = view.corr;
     fake_handler_fn *handler = fake->handlers[view.field];
