@@ -1,8 +1,6 @@
 /* copy: see the header. Gives each turn to its job, and reports why it has failed. */
 #include "copier/copy.h"
 
-#include <poll.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
@@ -11,7 +9,6 @@
 
 enum {
     PROBLEM_BYTES_MAX = 500,
-    BUSY_TRIES = 50,
     INSPECT_TURNS = 8,  /* a stream without a copy is asked for its groups once in so many */
     FAILURES_QUIET = 5, /* an election at either site is no problem */
 };
@@ -21,20 +18,14 @@ int copy_tell(struct copy *self, struct copy_view request)
     request.stream = span_of(self->name);
     request.stream_id = uuid_span(&self->sight.id);
     request.epoch = self->epoch;
-    int result = ERR_OVERLOADED;
-    for (int tries = 0; result == ERR_OVERLOADED && tries < BUSY_TRIES; tries++) {
-        LOCAL_BUF(body);
-        if (tries != 0) {
-            (void) poll(NULL, 0, tries); /* a shorter pause does no harm */
-        }
-        copy_view_write(&body, &request);
-        result = SITE_ASK(self->mirror->home, COPY, &body);
-        if (result == 0) {
-            buf_set(&self->answer, buf_span(&body));
-            struct copy_ok_view answer = copy_ok_view(buf_span(&self->answer));
-            self->next = answer.next_offset;
-            self->info = copy_info_view(answer.copy);
-        }
+    LOCAL_BUF(body);
+    copy_view_write(&body, &request);
+    int result = SITE_ASK(self->mirror->home, COPY, &body);
+    if (result == 0) {
+        buf_set(&self->answer, buf_span(&body));
+        struct copy_ok_view answer = copy_ok_view(buf_span(&self->answer));
+        self->next = answer.next_offset;
+        self->info = copy_info_view(answer.copy);
     }
     if (result == ERR_QUOTA || result == ERR_STORAGE_FULL) {
         self->mirror->full_us = client_now_us();

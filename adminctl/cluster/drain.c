@@ -24,7 +24,6 @@ enum {
     QUIET_MS = 1000, /* a shorter wait is not mentioned */
     NOTE_MS = 10000,
     ELECTION_MS = 5000,
-    UNANSWERED_MAX = 2, /* requests in a row that are sent again */
 };
 
 /* The remedy for a refusal with this detail; NULL: the usual one. */
@@ -59,22 +58,11 @@ static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_
                      const char *what, const char *remedy, Railgun__ClusterOk **ret_answer)
 {
     uint64_t note_ms = ctl_now_ms() + QUIET_MS;
-    unsigned unanswered = 0;
-    bool removes = request->op == RAILGUN__CLUSTER__OP__REMOVE_NODE;
     int result = ctl_connect(ctl);
     request->has_can_wait = request->can_wait = 1;
     while (result == 0) {
         LOCAL_MESSAGE(Railgun__Error, refusal);
         int error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
-        /* The catalogue's leader may have failed, or the removed node had to pass the answer on. */
-        if (removes && unanswered != 0 && error == ERR_NOT_FOUND) {
-            return 0;
-        }
-        unanswered = error == ERR_TIMEOUT ? unanswered + 1 : 0;
-        if (removes && unanswered != 0 && unanswered <= UNANSWERED_MAX && !message_is_stopped() &&
-            ctl_now_ms() < until_ms) {
-            continue;
-        }
         const char *advice = refusal != NULL && refusal->detail != NULL
                                  ? remedy_for(request, refusal->detail, remedy)
                                  : NULL;
