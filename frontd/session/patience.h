@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 struct frame_view;
-struct request;
+struct frontd;
 struct session;
 
 /* It is zeroed if no client waits. Each step then has timeouts.request. */
@@ -25,12 +25,15 @@ struct patience {
  * 0, timeouts.request applies. */
 struct patience patience_of_input(const struct session *session, uint64_t timeout_ms);
 
+/* A step of the request has succeeded. Unless the client has sent its timeout, the next step has
+ * timeouts.request again, so that a request with thousands of steps can finish. */
+void patience_extend(struct patience *self, const struct frontd *frontd);
+
 /* The following functions use session->patience, which is set while a frame is handled. */
 
 /* Why the frame must not begin any more; NULL: it may. */
 const char *patience_problem(const struct session *session, const struct frame_view *view);
-/* Give the frame's request its arrival and its deadline, if the frame is a change. */
-void patience_limit(const struct session *session, const struct frame_view *view,
-                    struct request *request);
+/* Is the frame a change with a deadline? */
+bool patience_applies(const struct session *session, const struct frame_view *view);
 
 #endif

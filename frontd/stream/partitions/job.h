@@ -34,11 +34,12 @@ struct job {
     struct list of_fanout;
     uint32_t channel; /* these two: of the client's frame */
     uint64_t corr;
-    uint64_t marks;     /* for the corrs of its requests */
-    uint32_t open;      /* requests without an answer */
-    struct buf error;   /* the first Error that a request got */
-    struct buf frame;   /* for the job's copy of the client's frame; may stay empty */
-    uint64_t log_group; /* of partition 0, if the job is about a whole topic */
+    struct patience patience; /* shared by its requests */
+    uint64_t marks;           /* for the corrs of its requests */
+    uint32_t open;            /* requests without an answer */
+    struct buf error;         /* the first Error that a request got */
+    struct buf frame;         /* for the job's copy of the client's frame; may stay empty */
+    uint64_t log_group;       /* of partition 0, if the job is about a whole topic */
 };
 
 void *job_new(struct fanout *fanout, const struct frame_view *view, const struct job_kind *kind);
