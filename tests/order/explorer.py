@@ -11,6 +11,7 @@ from laws.verdict import eventually
 
 from .cluster import Cluster, Layout
 from .faults import LATE_S, Fault
+from .injector import TYPES
 from .judge import Finding, check_answer, check_state, judge, outcome_of, take_back
 from .plan import Message, Trial, plan
 from .scene import Case, Operation, Scene
@@ -58,6 +59,7 @@ class Explorer:
             raise Finding(f"the operation does not send {', '.join(sorted(unsent))}")
         names = {pid: name for name, pid in self.cluster.pids.items()}
         keys = [key for key in injector.trace() if {key.sender, key.receiver} <= names.keys()]
+        keys = [key for key in keys if key.type in TYPES]
         messages = (Message(names[k.sender], names[k.receiver], k.kind, k.type) for k in keys)
         return Counter(messages), case.undo is not None
 

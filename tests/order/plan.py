@@ -67,12 +67,26 @@ def faults_at(message: Message, nth: int, layout: Layout, has_undo: bool) -> lis
     return [fault for fault, is_wanted in wanted.items() if is_wanted]
 
 
+def bystander(messages: Counter[Message]) -> str:
+    """Each node has a frontd and a gateway. Return which the operation does not use.
+
+    Both follow the catalogue in the same way, so other operations try its messages."""
+    asking = {
+        message.sender.split(".")[0]
+        for message in messages
+        if KINDS[message.kind] == "request" and not BACKGROUND.match(TYPES[message.type])
+    }
+    unused = {"frontd", "gateway"} - asking
+    return unused.pop() if len(unused) == 1 else "none"
+
+
 def plan(
     operation: Operation, layout: Layout, messages: Counter[Message], has_undo: bool
 ) -> list[Trial]:
     trials: dict[object, Trial] = {}
+    unused = bystander(messages)
     for message, count in sorted(messages.items()):
-        if message.type not in TYPES or BACKGROUND.match(TYPES[message.type]):
+        if BACKGROUND.match(TYPES[message.type]) or unused in message.sender + message.receiver:
             continue
         for nth in range(1, min(count, REPEATS_MAX) + 1):
             for fault in faults_at(message, nth, layout, has_undo):
