@@ -310,6 +310,9 @@ static int control_unopened(struct groups *self, const struct control *control,
         return groups_open(self, message, &opening, ret_detail);
     case RAILGUN__GROUP_CONTROL__OP__RESUME:
     case RAILGUN__GROUP_CONTROL__OP__RELEASE:
+        if (groups_is_opening(self, outer->group_id)) { /* it must not overtake a pause */
+            return groups_open(self, message, &opening, ret_detail);
+        }
         groups_answer(self, message->ticket, message->type, NULL);
         return 0;
     default:

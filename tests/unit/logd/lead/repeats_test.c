@@ -330,6 +330,22 @@ TEST(the_end_of_a_queue_is_answered_with_its_counts_after_the_stream_was_deleted
     ck_assert_uint_eq(queue_counts_view(group_control_ok_view(reply_of(again)).queue).ready, 10);
 }
 
+TEST(a_resume_does_not_overtake_the_pause_that_gives_a_group_its_position)
+{
+    begin(false);
+    uint64_t tickets[2];
+    for (unsigned i = 0; i < 2; i++) {
+        LOCAL_BUF(meta);
+        VIEW_WRITE(&meta, log_group_control, .group_id = TALK_GROUP + 1, WITH(spec, span_of("")),
+                   WITH_MESSAGE(control, group_control, .group = span_of("new"),
+                                WITH(op, i == 0 ? OP(PAUSE) : OP(RESUME))));
+        tickets[i] = ask(TYPE(GROUP_CONTROL), &meta);
+    }
+    rig_settle();
+    ck_assert_uint_eq(talk_number(tickets[0], GROUP_CONTROL_OK__CHANGED), 1);
+    ck_assert_uint_eq(talk_number(tickets[1], GROUP_CONTROL_OK__CHANGED), 1);
+}
+
 TEST(a_refusal_is_not_kept_and_an_attempt_for_another_term_does_nothing)
 {
     begin(false);
