@@ -3,6 +3,7 @@
 #include "logd/copy_request.h"
 
 #include "common/wire/mirror.h"
+#include "common/wire/stamp.h"
 #include "logd/consumers/groups.h"
 #include "logd/ids/import.h"
 #include "logd/stream/body.h"
@@ -163,6 +164,11 @@ void copy_request_handle(const struct request *request)
 {
     struct stream *stream = request->stream;
     const struct copy_view *ask = request->fields;
+    if (ask->has_skip && ask->skip == copy_latest(stream).skipped &&
+        ask->skip < stream->next_proposed && stamp_read(request->message->meta).again) {
+        restore_answer(request, &(struct answer_error){0}); /* an earlier attempt has skipped it */
+        return;
+    }
     struct answer_error refusal = check(stream, ask);
     uint64_t end = stream->next_proposed;
     LOCAL_BUF(detail);

@@ -208,6 +208,8 @@ TEST(copy_goes_on_after_a_gap_and_after_a_skipped_record)
     talk_expect(settled(SEND(.skip = 5000000001)), 0);
     talk_expect(SEND(.skip = 5000000001), ERR_WRONG_OFFSET);
     fail_over();
+    rig.stamp = (struct stamp){.origin = 1, .number = 1, .again = true};
+    talk_expect(settled(SEND(.skip = 5000000001)), 0); /* frontd repeats the first skip */
     begin();
     talk_expect(page(5000000002, "e"), 0);
     KEEPS("5000000000 5000000002");
