@@ -318,12 +318,13 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     /* All daemons are ready. Now wait until they are connected to one another. */
     ctl->dir = dir;
     uint64_t until = ctl_now_ms() + MEET_TIMEOUT_MS;
-    bool is_up = ctl_node_is_up(ctl) || awaits_level(ctl, dir);
-    while (!is_up && ctl_now_ms() < until) {
+    bool is_up = ctl_node_is_up(ctl);
+    bool waits = !is_up && awaits_level(ctl, dir);
+    while (!is_up && !waits && ctl_now_ms() < until) {
         (void) poll(NULL, 0, LOOK_MS);
         is_up = ctl_node_is_up(ctl);
     }
-    if (!is_up) {
+    if (!is_up && !waits) {
         (void) ctl_connect(ctl); /* prints an error if it fails */
         return ctl_fail(ctl, ERR_NO_QUORUM,
                         "a daemon runs but is not ready, or is refused by another one: see the "
@@ -343,7 +344,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
         return result;
     }
     struct output *out = report_object(ctl);
-    output_text(out, "node", span_of("ready"));
+    output_text(out, "node", span_of(waits ? "waiting" : "ready"));
     start_put(dir, &options->scale, out);
     return report_end(&out);
 }
