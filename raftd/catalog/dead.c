@@ -84,8 +84,8 @@ static const char *dead_problem(const struct catalog *self, const struct ensure_
     if (target != NULL && target->spec.numbers[SPEC_STREAM_DEDUP_MODE] == 0 &&
         self->mode.level < CLUSTER_LEVEL_SEVEN &&
         !kafka_is_share_group(span_of(spec_text(group, SPEC_GROUP_GATEWAY)))) {
-        return "dlq.stream: below level 7, that stream needs the deduplication optional or "
-               "required";
+        return "dlq.stream: that stream needs the deduplication optional or required, until "
+               "`adminctl cluster upgrade` has raised the level to 7";
     }
     return NULL;
 }
