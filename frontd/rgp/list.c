@@ -154,6 +154,9 @@ static void list_streams(const struct session *self, struct list_items *items, u
         }
         pb_end(out, item);
     }
+    if (stream == NULL && list->routes && !list->counts && !list->details) { /* the last page */
+        list_items_hidden_moves(items);
+    }
     hash64_destroy(&held);
 }
 

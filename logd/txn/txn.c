@@ -3,6 +3,7 @@
 #include "logd/txn/txn.h"
 
 #include "common/base/search.h"
+#include "common/schedule/timer_record.h"
 #include "common/wire/hot.h"
 #include "common/wire/txn.h"
 #include "logd/consumers/remote.h"
@@ -11,7 +12,6 @@
 #include "logd/group/txn.h"
 #include "logd/ids/key.h"
 #include "logd/stream/body.h"
-#include "logd/timers/record.h"
 #include "logd/stream/repeats.h"
 
 enum {
