@@ -271,6 +271,9 @@ static void entry_plan(struct source_list *self, struct round *round, struct ent
     if (entry->source.name != NULL && (entry->is_chosen || entry->item.copy_of.size != 0) &&
         !(entry->sight.is_queue && has_other_source(entry))) { /* that copy waits for the lap */
         lap_visit(&self->mirror.lap, &entry->goal, &entry->sight, &entry->item);
+        if (entry->source.is_frozen) {
+            lap_visit(&self->mirror.frozen_lap, &entry->frozen_goal, &entry->sight, &entry->item);
+        }
     }
     round->jobs += job != JOB_NONE;
     round->has_news |= !entry_is_quiet(entry);
@@ -388,6 +391,7 @@ static void round_run(struct source_list *self, struct round *round)
         }
         lock_give(&self->lock);
         lap_end_round(&mirror->lap, round->since_us);
+        lap_end_round(&mirror->frozen_lap, round->since_us);
         round->has_source = true;
         mirror->jobs = round->jobs;
     }

@@ -21,6 +21,7 @@ struct mirror {
     atomic_uint jobs;         /* how many streams this node works on */
     _Atomic uint64_t full_us; /* when a copy has last lacked room */
     struct lap lap;
+    struct lap frozen_lap;   /* only of the streams that are frozen at the source */
     atomic_bool takes_relay; /* whatever --streams says: see vhost.h */
     /* When the last list was asked for, if it had the very stream of some copy; otherwise 0. */
     _Atomic uint64_t same_source_us;

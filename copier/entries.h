@@ -18,7 +18,7 @@ struct entry {
     bool is_replaced;           /* it was promoted, and the source has another stream of its name */
     uint64_t news;              /* stands for its last known end and settings, */
     uint64_t changed_us;        /* and when they or its job last changed */
-    struct lap_goal goal;
+    struct lap_goal goal, frozen_goal;
     /* under the lock */
     struct buf refusal;  /* source_item.problem */
     struct buf bindings; /* when the source last listed it */

@@ -141,7 +141,8 @@ static int store_settings(struct copy *self, struct due due)
 static int store_page(struct copy *self, const struct page *page)
 {
     struct attempt *attempt = &self->attempt;
-    int result = put_first(self, page_offset(page, 0));
+    int result = needs_note_page(self, page);
+    result = result == 0 ? put_first(self, page_offset(page, 0)) : result;
     if (result != 0) {
         return result;
     }
@@ -183,6 +184,7 @@ static int store_state(struct copy *self, bool is_at_end)
     }
     /* Before the end, a key's newer record may have been displaced before we came to it. */
     result = put_state(self, is_at_end || !settings_are_keyed(self));
+    result = result == 0 ? needs_note_stored(self) : result;
     return result != 0 || !self->attempt.has_sample ? result : verify_sample(self);
 }
 

@@ -55,13 +55,14 @@ static int ask_stream(struct copy *self)
 }
 
 /* Below the result, this site has the records of the source's stream. */
-static uint64_t copied_end(const struct copy *self, bool *ret_goes_on)
+static uint64_t copied_end(struct copy *self, bool *ret_goes_on)
 {
     LOCAL_BUF(room);
     struct stream_info_view info;
     (void) site_describe(self->mirror->home, stream_of(self), &room, &info); /* or it is empty */
     struct copy_info_view copy = copy_info_view(info.copy);
     bool is_ours = span_equal(copy.mirror, self->mirror->name) && !copy.diverged;
+    self->attempt.state.needs_all |= is_ours && copy.gap_us != 0; /* it may lack the runs */
     *ret_goes_on = is_ours && !copy.has_fork && copy.problem.size == 0;
     return !is_ours ? 1 : copy.has_fork ? copy.fork : info.next_offset;
 }

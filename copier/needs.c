@@ -1,8 +1,7 @@
-/* needs: holds a state back until the other copies have the dead letters and outputs of the
- * messages that it calls finished. Records never wait for a state, so copies cannot block each
- * other. */
+/* needs: see the header. Owns attempt.needs. Must never let records wait for another copy. */
 #include "copier/needs.h"
 
+#include "common/base/err.h"
 #include "common/gateways/amqp_names.h"
 #include "copier/copy.h"
 
@@ -14,6 +13,7 @@ void needs_begin(struct copy *self)
     needs->rest = source_state_view(buf_span(&self->attempt.state.needs)).needs;
     needs->read_us = needs->sound_us = client_now_us();
     needs->stamp_us = 0;
+    needs->is_before_gap = false;
     /* The relay does not note which queues have got its messages. */
     self->attempt.state.needs_all |= strcmp(self->name, AMQP_RELAY_STREAM) == 0;
 }
@@ -50,6 +50,8 @@ static int look(struct copy *self, struct span stream, uint64_t *ret_end)
     struct copy_info_view copy = copy_info_view(info.copy);
     bool is_copy = spec.copy_of.size != 0;
     needs->stamp_us = needs->stamp_us != 0 ? needs->stamp_us : copy.now_us;
+    /* The runs of a table of timers are in a further stream, whose copy may be marked. */
+    self->attempt.state.needs_all |= is_copy && (copy.gap_us != 0 || spec.timers_of.size != 0);
     if (is_copy && copy.problem.size == 0) {
         needs->sound_us = client_now_us();
     }
@@ -63,12 +65,14 @@ static int look(struct copy *self, struct span stream, uint64_t *ret_end)
     return 0;
 }
 
-/* A newer state would need even more, so this one is kept, except after a freeze. */
+/* A newer state would need even more, so this one is kept, except after a freeze or a gap. The
+ * request for a state also makes a source keep its moved messages again. */
 static enum needs_verdict wait_on(struct copy *self)
 {
     struct needs *needs = &self->attempt.needs;
     needs->is_late |= client_now_us() > needs->read_us + STATE_US;
-    return self->sight.change == self->attempt.state_sight.change ? NEEDS_WAIT : NEEDS_RENEW;
+    bool has_changed = self->sight.change != self->attempt.state_sight.change;
+    return has_changed || needs->is_before_gap ? NEEDS_RENEW : NEEDS_WAIT;
 }
 
 /* A stream whose copy is missing or stopped may have been deleted: a newer state shows that. */
@@ -108,12 +112,38 @@ enum needs_verdict needs_check(struct copy *self)
         needs->stamp_us = 0;
     }
     /* A planned promotion waits for the streams of the pipeline itself, and for no others. */
-    if (state->needs_all && state->frozen == 0 && self->mirror->lap.done_us < needs->read_us) {
+    const struct lap *lap = state->frozen != 0 ? &self->mirror->frozen_lap : &self->mirror->lap;
+    if (state->needs_all && lap->whole_us < needs->read_us) {
         return wait_on(self);
     }
     buf_reset(&needs->problem);
     needs->is_late = false;
     return NEEDS_MET;
+}
+
+/* --- marks --- */
+
+int needs_note_page(struct copy *self, const struct page *page)
+{
+    if (page->unkept_end <= page->from || page->count == page->next - page->from) {
+        return 0;
+    }
+    if (page->unkept_end == UINT64_MAX) {
+        buf_append_text(&self->why, "the source has not yet stored the outputs of finished jobs");
+        return ERR_AGAIN;
+    }
+    self->attempt.needs.is_before_gap = true;
+    self->attempt.state_due_us = 0;
+    return copy_tell(self, (struct copy_view){WITH(gap, true)});
+}
+
+int needs_note_stored(struct copy *self)
+{
+    if (self->attempt.needs.is_before_gap) {
+        self->attempt.may_rest = false;
+        return 0;
+    }
+    return self->info.gap_us != 0 ? copy_tell(self, (struct copy_view){WITH(gap, false)}) : 0;
 }
 
 /* --- laps --- */
@@ -125,17 +155,24 @@ void lap_visit(struct lap *self, struct lap_goal *goal, const struct sight *sigh
     if (goal->end == 0 || self->began_us == 0) {
         goal->end = sight->end;
     }
-    bool will_come = item->copy_of.size != 0 ? !copy_info_view(item->copy).diverged
-                                             : sight->since_us < goal->first_us + STUCK_US;
+    struct copy_info_view copy = copy_info_view(item->copy);
+    self->has_gap |= self->began_us != 0 && copy.gap_us != 0 && copy.gap_us != goal->gap_us;
+    goal->gap_us = copy.gap_us;
+    self->lacks_copy |= item->copy_of.size == 0 && !copy.has_fork && goal->end != 1;
+    bool will_come =
+        item->copy_of.size != 0 ? !copy.diverged : sight->since_us < goal->first_us + STUCK_US;
     self->is_open |= will_come && (goal->end == 0 || item->next_offset < goal->end);
 }
 
 void lap_end_round(struct lap *self, uint64_t since_us)
 {
     self->began_us = self->began_us != 0 ? self->began_us : since_us;
-    if (!self->is_open) {
+    if (!self->is_open && !self->has_gap) {
         self->done_us = self->began_us;
+        self->whole_us = self->lacks_copy ? self->whole_us : self->began_us;
+    }
+    if (!self->is_open || self->has_gap) {
         self->began_us = 0;
     }
-    self->is_open = false;
+    self->is_open = self->has_gap = self->lacks_copy = false;
 }

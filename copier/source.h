@@ -34,7 +34,8 @@ struct source_item {
     const char *problem;   /* not NULL: why this stream cannot be copied; the others go on */
     struct span timers_of; /* only Railgun: these two as in StreamSpec, */
     struct span bindings;
-    bool is_routed; /* and as amqp_vhost_has says */
+    bool is_routed; /* as amqp_vhost_has says, */
+    bool is_frozen; /* and whether `stream freeze` has begun */
 };
 struct source_list;
 /* Only Railgun: show the whole ListOk before the first item is added. */
@@ -81,8 +82,9 @@ struct page {
     bool is_for_copy; /* set by the engine: the page will be stored, not only compared */
     /* is_null, replaces and ttl_ms come from headers and from settings, which may change. */
     bool has_derived_fields;
-    uint64_t refused; /* the first record whose subject is not valid here; 0: none */
-    int64_t replica;  /* only Kafka: the broker that has sent it, plus 1 */
+    uint64_t refused;    /* the first record whose subject is not valid here; 0: none */
+    uint64_t unkept_end; /* only Railgun: the highest one in its ReadOks */
+    int64_t replica;     /* only Kafka: the broker that has sent it, plus 1 */
     struct buf batch;
     uint32_t count;
     struct buf records; /* belongs to page_add */

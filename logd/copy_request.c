@@ -73,6 +73,10 @@ static int propose_copier(struct stream *stream, const struct copy_view *ask)
     info.source_id = info.source_id.size != 0 ? info.source_id : ask->source_id;
     info.ancestors = ask->has_ancestors ? ask->ancestors : info.ancestors;
     info.skipped = ask->has_skip ? ask->skip : info.skipped;
+    if (ask->has_gap) {
+        info.has_gap_us = false;
+        info.gap_us = ask->gap ? stream_wall_us(stream) : 0;
+    }
     info.epochs_above = max_u64(info.epochs_above, source_state_view(ask->state).epochs_above);
     info.has_fork = false; /* a leader has failed in the middle of a promotion */
     info.fork = 0;
@@ -150,7 +154,7 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
         info.state_us = ask->state_us;
         info.frozen = state.end_offset == stream->next_proposed ? state.frozen : 0;
     }
-    if (ask->complete_us != 0 &&
+    if (ask->complete_us != 0 && info.gap_us == 0 &&
         (ask->has_source_end ? ask->source_end : info.source_end) <= stream->next_proposed) {
         info.complete_us = ask->complete_us;
     }

@@ -177,6 +177,7 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
                                                   .activity = item.activity,
                                                   .timers_of = item.timers_of,
                                                   .bindings = stream_spec_view(item.spec).bindings,
+                                                  .is_frozen = item.frozen != 0,
                                                   .is_routed = amqp_vhost_has(&item)});
         }
         mem_free(name);
@@ -426,6 +427,7 @@ static int take_fetch(struct reader *self, const struct fetch *fetch, struct pag
         note_top(self, answer.first_offset, max_u64(answer.end_offset, answer.uncommitted_end),
                  answer.version);
         self->top.end_offset = max_u64(self->top.end_offset, answer.end_offset);
+        page->unkept_end = max_u64(page->unkept_end, answer.unkept_end);
         page->is_at_end = page->next >= self->top.end_offset;
     }
     if (page->next > from && !page->is_at_end) {

@@ -112,11 +112,13 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     buf_reset(meta);
     const struct search *search = &reader->search;
     uint64_t base = search->matches != 0 ? search->first_match : reader->offset;
+    uint64_t from = reader->is_from_first ? 0 : reader->asked_offset;
     VIEW_WRITE(
         meta, read_ok, .table = stream->spec.table, .has_matches = search->only_counts,
         .matches = search->matches, WITH(base_offset, page->count != 0 ? page->base_offset : base),
         WITH(count, page->count), WITH(next_offset, reader->offset),
         WITH(first_offset, stream->first_offset), WITH(end_offset, search_end(search, stream)),
+        .unkept_end = reader->is_for_copy ? keep_unkept_end(stream, from) : 0,
         .version = reader->takes_skips ? stream->version : 0,
         .forgotten_below = reader->forgotten_below, .stable_offset = stream->txns.hidden_from,
         .uncommitted_end = stream->txns.hidden_from != 0 ? stream->next_offset : 0);

@@ -116,6 +116,7 @@ int copy_propose(struct stream *stream, const struct copy_info_view *info)
     old.state_us = info->state_us;
     old.complete_us = info->complete_us;
     old.agreed_us = info->agreed_us;
+    old.gap_us = old.gap_us != 0 && info->gap_us != 0 ? info->gap_us : old.gap_us;
     /* No records come with these reports, so they could use up the reserve of a full disk. */
     if (old.problem.size != 0 || (old.has_fork && old.source_end > old.fork)) {
         old.source_end = info->source_end;

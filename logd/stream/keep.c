@@ -27,22 +27,30 @@ static bool needs_marks(const struct stream *stream)
 }
 
 /* Other streams remove a record only because of a limit or a newer one, as their users wish. */
-static bool may_keep(const struct stream *stream)
+static bool is_work_queue(const struct stream *stream)
 {
     return stream->spec.retention != 0 && !stream->spec.table && stream->spec.per_key == 0 &&
-           !stream->is_copy &&
-           (needs_marks(stream) || stream->outbox.copier_count != 0 ||
-            keep_seen(stream)->series.until_ms != 0);
+           !stream->is_copy;
+}
+
+static void note_unkept(struct stream *stream, uint64_t end)
+{
+    struct keep *self = keep_of(stream);
+    self->unkept_end = max_u64(self->unkept_end, min_u64(end, stream->next_offset));
 }
 
 static void note_moved(struct stream *stream, uint64_t first, uint64_t last)
 {
     first = max_u64(first, stream->first_offset);
     last = min_u64(last, stream->next_offset - 1);
-    if (first > last || !may_keep(stream)) {
+    if (first > last || !is_work_queue(stream)) {
         return;
     }
     struct keep *self = keep_of(stream);
+    if (!needs_marks(stream) && stream->outbox.copier_count == 0 && self->series.until_ms == 0) {
+        note_unkept(stream, last + 1);
+        return;
+    }
     offset_set_add(&self->moved, first, last);
     if (self->series.until_ms != 0) {
         offset_set_add(&self->series.moved, first, last);
@@ -66,6 +74,9 @@ static void begin(struct stream *stream)
             (struct keep_series){now_of(stream) + SERIES_MS, series->end, .fed = ranges_new()};
     }
     bool has_moved = outbox->fed != NULL || span_is(stream_name(stream), AMQP_RELAY_STREAM);
+    if (is_work_queue(stream) && (has_moved || !list_is_empty(&outbox->targets))) {
+        note_unkept(stream, stream->next_offset);
+    }
     if (!list_is_empty(&outbox->targets) || (outbox->copier_count != 0 && has_moved)) {
         note_moved(stream, stream->first_offset, stream->next_offset - 1);
     }
@@ -154,6 +165,20 @@ uint64_t keep_from_trim(struct stream *stream, uint64_t last)
     }
     removal_hide(stream, run.first, last);
     return run.first - 1;
+}
+
+void keep_trim(struct stream *stream)
+{
+    struct keep *self = stream->removal.keep;
+    if (self == NULL) {
+        return;
+    }
+    uint64_t total = self->moved.total + self->kept.total;
+    offset_set_drop_below(&self->moved, stream->first_offset);
+    offset_set_drop_below(&self->kept, stream->first_offset);
+    if (self->moved.total + self->kept.total != total) { /* a limit has removed them */
+        note_unkept(stream, stream->first_offset);
+    }
 }
 
 void keep_show(struct stream *stream, bool shows)
@@ -265,6 +290,7 @@ void keep_turn(struct stream *stream, struct offset_set *due)
         self->look_at_ms = now_of(stream) + LOOK_MS;
         offset_set_add_from(due, &self->kept, 0, needed_from);
         offset_set_drop_below(&self->kept, needed_from);
+        note_unkept(stream, needed_from);
         forget_still_copiers(stream);
         if (self->kept.total == 0 && !is_disk_full(stream)) {
             self->full_ms = self->stuck_ms = 0;
@@ -294,6 +320,24 @@ void keep_note_copier(struct stream *stream, const struct copier_view *copier)
     if (end != 0 && (known == NULL || known->end != end) && may_log_copier(stream)) {
         log_copier(stream, copier->id, end);
     }
+}
+
+uint64_t keep_unkept_end(struct stream *stream, uint64_t from)
+{
+    begin(stream);
+    uint64_t end = keep_seen(stream)->unkept_end;
+    if (end <= from || !logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN)) {
+        return 0;
+    }
+    LIST_EACH (const struct outbox_target, target, &stream->outbox.targets, node) {
+        LIST_EACH (const struct outbox_output, output, &target->outputs, node) {
+            if (output->last >= from && (output->first < stream->first_offset ||
+                                         offset_set_has(removal_logged(stream), output->first))) {
+                return UINT64_MAX;
+            }
+        }
+    }
+    return end;
 }
 
 static bool have_arrived(const struct stream *stream, uint64_t index)

@@ -12,6 +12,7 @@
  *   files         while a series of backups lasts (common/wire/series.h)
  *
  * Keeping gives way if the disk is full and nothing is uploaded, and for a mirror that has stopped.
+ * A copier is then told that records may be gone, and takes more care (copier/needs.h).
  * All of this is in the leader's memory, and needs level 7. */
 #ifndef LOGD_STREAM_KEEP_H
 #define LOGD_STREAM_KEEP_H
@@ -39,7 +40,8 @@ struct keep {
     struct offset_set kept;  /* hidden, and not due yet */
     struct buf marks;        /* an EntryAcks with those that are not proposed yet */
     struct keep_series series;
-    bool is_shown; /* for a copier or a removal: kept records do not count as hidden */
+    bool is_shown;       /* for a copier or a removal: kept records do not count as hidden */
+    uint64_t unkept_end; /* moved records below this offset may be gone */
     uint64_t look_at_ms;
     uint64_t needed_from; /* for the store, at the last look */
     /* Since when; 0: not now. */
@@ -69,6 +71,8 @@ void keep_sort(struct stream *stream, uint64_t first, uint64_t last, struct offs
 /* The records up to `last` are finished. Returns up to where they may be trimmed, and hides the
  * others. */
 uint64_t keep_from_trim(struct stream *stream, uint64_t last);
+/* The stream's first offset has risen. */
+void keep_trim(struct stream *stream);
 /* Call it in the leader's turn. Adds to `due` what need not be kept any longer. */
 void keep_turn(struct stream *stream, struct offset_set *due);
 /* While they are shown, reads and searches also find the kept records. */
@@ -80,6 +84,9 @@ bool keep_delays_end(struct stream *stream);
 
 /* A copier has said where its copy ends. */
 void keep_note_copier(struct stream *stream, const struct copier_view *copier);
+/* Returns ReadOk.unkept_end for a read that begins at `from`. It is UINT64_MAX if a record is gone
+ * whose output is still on its way: no copy can have that message yet. */
+uint64_t keep_unkept_end(struct stream *stream, uint64_t from);
 /* A backup has asked to join its series. `index` is the newest entry that may move messages. With
  * `is_logged`, a new leader continues the series. Returns false until those moves have arrived. */
 bool keep_join_series(struct stream *stream, enum series_question question, uint64_t index,

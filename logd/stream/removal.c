@@ -313,10 +313,7 @@ void removal_trim(struct stream *stream)
     offset_set_drop_below(&self->removed, stream->first_offset);
     offset_set_drop_below(&self->hidden, stream->first_offset);
     offset_set_drop_below(&self->due, stream->first_offset);
-    if (self->keep != NULL) {
-        offset_set_drop_below(&self->keep->moved, stream->first_offset);
-        offset_set_drop_below(&self->keep->kept, stream->first_offset);
-    }
+    keep_trim(stream);
 }
 
 void removal_follow(struct stream *stream)

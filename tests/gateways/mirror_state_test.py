@@ -62,6 +62,32 @@ def test_a_job_comes_again_if_its_dead_letter_was_not_copied(node: Node) -> None
     west.do("mirror delete m --yes m")
 
 
+def test_a_job_stays_if_a_queue_that_kept_nothing_has_passed_its_output_on(node: Node) -> None:
+    east, west = Site(node, "chain"), Site(WEST, "chain")
+    east.do("stream ensure first --retention acked --remove-acked")
+    east.do("group ensure first g")
+    east.do("pub first precious")
+    west.mirror(east)
+    west.do("mirror verify m")
+    west.do("stream ensure last --set dedup.mode=optional")  # so `last` gets no copy
+    west.do("stream freeze last")
+    with east.link.cut():
+        east.do("stream ensure middle --retention acked --remove-acked")
+        east.do("group ensure middle g")
+        east.do("stream ensure last")
+        east.do("pipe first -g g --to middle --exec cat -n 1")
+        east.do("pipe middle -g g --to last --exec cat -n 1")
+        wait_for(lambda: east.ask("stream info middle")["first_offset"] == 2)
+    assert "copy of 'last'" in west.wait("middle", end=2, state="stopped")["problem"]
+    assert west.wait("middle")["last_complete"] is None
+    assert west.do("read first") == "precious\n"
+    west.do("stream delete last --now --yes last")
+    wait_for(lambda: west.do("read first") == "")
+    assert west.do("read last") == "precious\n"
+    wait_for(lambda: west.wait("middle", state="copying")["last_complete"] is not None)
+    west.do("mirror delete m --yes m")
+
+
 def fill_quota(east: Site, west: Site, stream: str) -> None:
     """The copies of 30 large records use up west's quota."""
     east.do(f"pub {stream}", "\n".join(os.urandom(48_000).hex() for _ in range(30)) + "\n")
