@@ -220,6 +220,9 @@ void backup_write(const struct backup *self, struct buf *json)
     if (self->series_us != 0) {
         output_number(out, "series_us", self->series_us);
     }
+    if (self->more_targets != 0) {
+        output_number(out, "more_targets", self->more_targets);
+    }
     if (self->target_count != 0 || self->moved_from != 0) {
         put_targets(out, self);
     }
@@ -467,6 +470,7 @@ static uint64_t *number_named(struct backup *self, struct text field)
         {"removed", &self->removed},
         {"moved_from", &self->moved_from},
         {"own_end", &self->own_end},
+        {"more_targets", &self->more_targets},
         {"series_us", &self->series_us},
     };
     for (size_t i = 0; i < sizeof(numbers) / sizeof(*numbers); i++) {

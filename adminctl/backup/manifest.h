@@ -82,6 +82,7 @@ struct backup {
     uint64_t series_us;  /* of AMQP's relay, if it feeds this stream or is this stream; 0: none */
     struct backup_target *targets;
     size_t target_count;
+    uint64_t more_targets; /* not 0: the stream has not noted all its targets */
 };
 void backup_release(struct backup *self);
 /* The stream whose timers it has; empty: it is no table of timers. */

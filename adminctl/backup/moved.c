@@ -146,6 +146,7 @@ static int note_moves(struct ctl *ctl, struct backup *backup, const Railgun__Sou
         }
     }
     backup->own_end = backup->next_offset;
+    backup->more_targets = list->needs_all ? 1 : 0;
     if (is_relay(backup) && backup->series_us != 0 && ask_relay(ctl) != backup->series_us) {
         backup->series_us = clock_real_us(); /* its series has ended, so it repeats nothing */
     }
@@ -233,6 +234,7 @@ static void set_back(struct backup *backup, struct backup_group *group, uint64_t
 
 static void warn_of_loss(struct span source, const char *target, uint64_t first, uint64_t end)
 {
+    source = source.size != 0 ? source : span_of("(hidden)");
     ctl_note("warning: messages may be lost: '%.*s' has moved them to the offsets %" PRIu64
              " to %" PRIu64 " of '%s', whose file is too old. Restore a newer file of '%s', or "
              "process the messages again",
@@ -268,9 +270,11 @@ static int find_end(struct ctl *ctl, const struct backup_target *target, uint64_
     const Railgun__StreamInfo *stream = found != NULL ? found->stream : NULL;
     *ret_is_back = stream != NULL && stream->spec != NULL;
     if (*ret_is_back && span_equal(bytes_of(stream->stream_id), uuid_span(&target->stream_id))) {
-        /* The original target has all that was moved before the series began. */
-        *ret_end = max_u64(stream->next_offset, target->repeats_from);
-        return 0;
+        LOCAL_MESSAGE(Railgun__DescribeOk, original); /* `found` has only its settings */
+        result = ask_describe(ctl, target->name, NULL,
+                              STR_FORMAT(320, "find the end of '%.255s'", target->name), &original);
+        *ret_end = result == 0 ? original->stream->next_offset : 0;
+        return result;
     }
     *ret_end = *ret_is_back ? restored_end(stream->spec) : 0;
     *ret_is_back = *ret_end != 0;
@@ -283,7 +287,14 @@ static int find_end(struct ctl *ctl, const struct backup_target *target, uint64_
 int moved_choose_repeats(struct ctl *ctl, struct backup *backup, struct buf *demands,
                          bool *lacks_moves)
 {
-    bool repeats = false;
+    bool repeats = backup->more_targets != 0;
+    if (repeats) {
+        ctl_note("warning: messages may be lost: '%s' has moved them to more streams than its file "
+                 "can name. Make sure that the files of all its targets are from the same series, "
+                 "or from a later one",
+                 backup->name);
+        *lacks_moves = true;
+    }
     for (size_t i = 0; i < backup->target_count; i++) {
         const struct backup_target *target = &backup->targets[i];
         uint64_t end = 0;

@@ -3,6 +3,7 @@
 #include "frontd/rgp/list_items.h"
 
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -118,6 +119,32 @@ void list_items_stream(struct list_items *self, const struct catalog_stream *str
             ask(self, each, 0);
             pb_end(self->out, part);
         }
+    }
+}
+
+void list_items_hidden_moves(const struct list_items *self)
+{
+    const struct list_topics *topics = &self->topics;
+    const struct span all = span_of("");
+    const struct catalog_stream *stream;
+    LOCAL_BUF(seen);
+    for (struct span at = all;
+         (stream = catalog_next_stream(topics->catalog, topics->namespace_, at, all)) != NULL;
+         at = stream->name) {
+        struct span lines = is_hidden(self, stream) ? stream_spec_view(stream->spec).moved_to : all;
+        while (lines.size != 0) {
+            struct span line = str_take(&lines, '\n');
+            struct span target = line;
+            (void) str_take(&target, ' '); /* the number */
+            if (span_is(target, "*") || auth_sees(topics->session, target)) {
+                buf_printf(&seen, "%.*s\n", (int) line.size, (const char *) line.data);
+            }
+        }
+    }
+    if (seen.size != 0) {
+        VIEW_WRITE(self->out, list_ok,
+                   WITH_MESSAGE(items, list_item, WITH(name, all),
+                                WITH_MESSAGE(spec, stream_spec, .moved_to = buf_span(&seen))));
     }
 }
 

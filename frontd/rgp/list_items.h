@@ -21,6 +21,9 @@ bool list_items_is_summed(const struct list_items *self, const struct listed_top
 /* Append fields to the stream's open item. */
 void list_items_stream(struct list_items *self, const struct catalog_stream *stream,
                        const struct listed_topic *topic);
+/* For List.routes: append an item with an empty name. Its `moved_to` has what the streams that are
+ * hidden from the user demand of the others (adminctl/backup/moved.h). */
+void list_items_hidden_moves(const struct list_items *self);
 /* Append a whole item. */
 void list_items_group(struct list_items *self, const struct catalog_stream *stream,
                       const struct listed_topic *topic, struct span name);
