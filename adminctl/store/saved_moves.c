@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "common/base/minmax.h"
+#include "common/schedule/timer_record.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/rewind.h"
@@ -190,13 +191,19 @@ static void append_lacking(struct appending *self, const struct lost_stream *sou
     VIEW_EACH (txn_output, output, outputs) {
         bool has_it = output.index <= received ||
                       (output.stored_end != 0 && output.stored_end <= backup->next_offset);
+        LOCAL_BUF(stamped);
         batch->batch = output.batch;
         batch->count = output.count;
         batch->ts_us = max_u64(batch->ts_us, source->time_us);
-        if (span_equal(output.stream_id, uuid_span(&backup->stream_id)) && output.batch.size != 0 &&
-            !has_it && !is_made_again(source, &output) && refill_add(&self->refill, batch)) {
-            batch->base += batch->count;
+        if (!span_equal(output.stream_id, uuid_span(&backup->stream_id)) ||
+            output.batch.size == 0 || has_it || is_made_again(source, &output)) {
+            continue;
         }
+        if (backup_timers_of(backup).size != 0) { /* otherwise they would never be due */
+            timer_batch_stamp(output.batch, batch->ts_us, &stamped);
+            batch->batch = buf_span(&stamped);
+        }
+        batch->base += refill_add(&self->refill, batch) ? batch->count : 0;
     }
 }
 

@@ -4,11 +4,11 @@
 
 #include "common/base/key_filter.h"
 #include "common/packed/packed.h"
+#include "common/schedule/timer_record.h"
 #include "common/wire/large.h"
 #include "common/wire/record_size.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
-#include "logd/timers/record.h"
 
 /* A new stream takes publishes before its first configuration is applied. */
 static bool is_for_timers(const struct stream *stream)

@@ -3,9 +3,9 @@
 #ifndef LOGD_TIMERS_PRIVATE_H
 #define LOGD_TIMERS_PRIVATE_H
 
+#include "common/schedule/timer_record.h"
 #include "logd/stream/body.h"
 #include "logd/timers/queue.h"
-#include "logd/timers/record.h"
 
 #define TIMER_IS_MISSING "no timer of this name waits: it has fired, or was never set"
 

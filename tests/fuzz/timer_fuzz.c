@@ -1,7 +1,7 @@
 /* timer_fuzz: any bytes as a batch for a table of timers. What a publisher may send must be a timer
  * once it is stored. Whatever is stored must give runs that a stream accepts, at rising times. */
 #include "common/base/invariant.h"
-#include "logd/timers/record.h"
+#include "common/schedule/timer_record.h"
 
 #define NOW_US UINT64_C(1700000000000000)
 

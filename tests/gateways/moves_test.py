@@ -5,21 +5,21 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import permutations, product
+from itertools import count, islice, permutations, product
 from typing import Any
 
 from amqp_saved import OPTIONS, RELAY, channel_at, send, take
 from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
-from rights_native import Link, decode
+from rights_native import CREATE, Fields, Link, decode
 
 TIMERS = f"{RELAY}._timers"
 
 
 @contextmanager
-def with_store(max_lag: str = "10h") -> Iterator[Site]:
+def with_store(max_lag: str = "10h", **more: str) -> Iterator[Site]:
     env = {"RAILGUN_RAFTD_STORE_MAX_LAG": max_lag, "RAILGUN_RAFTD_STORE_LOOK_EVERY": "1s"}
-    with Node(*OPTIONS, env=env) as node:
+    with Node(*OPTIONS, env=env | more) as node:
         (node.dir / "store").mkdir()
         node.adminctl("store", "set", f"dir:{node.dir}/store")
         (node.dir / "key").write_text(node.adminctl("store", "key"))
@@ -152,6 +152,38 @@ def test_a_native_dead_letter_comes_again_if_the_store_lacks_its_copy(_: Node) -
             upload_only(lost, "jobs")
             with restored(lost) as (site, _said):
                 assert site.do("consume jobs -g workers -n 1").strip() == "poison"
+
+
+def commit_job(link: Link, offset: int, outputs: list[Fields]) -> None:
+    """Take the next message of `jobs`, and send its transaction. Wait for no answer."""
+    credit = {"messages": 1, "bytes": 1000}
+    consume = {"stream": "jobs", "group": "workers", "transactional": 1, "credit": credit}
+    link.send("consume", consume, offset, offset)
+    while "deliver" not in link.receive():
+        pass
+    ranges = {"first": offset, "last": offset}
+    link.send("txn", {"ranges": ranges, "outputs": outputs}, offset, 1000 + offset)
+
+
+def test_a_timer_that_a_transaction_could_not_set_yet_fires_after_a_restore(_: Node) -> None:
+    with with_store(RAILGUN_LOGD_MEMORY_KEYS="1M") as lost:
+        lost.do("stream ensure jobs --retention acked")
+        lost.do("stream ensure later --timers")
+        lost.do("stream ensure full --table")
+        lost.do("pub jobs one")
+        keys = (f"{number}:v\n" for number in count())
+        for step in 2000, 100, 5, 1:
+            while not lost.error("pub full -K :", "".join(islice(keys, step))):
+                pass
+        timers = [{"key": f"t{n}", "payload": "due", "timer": {"after_ms": 1}} for n in range(500)]
+        output = {"stream": "later._timers", "batch": {"records": timers}}
+        commit_job(Link(lost.node, ""), 1, [output])
+        wait_for(lambda: "the target is full" in lost.do("stream info jobs"))
+        upload_only(lost, "jobs", "later", "later._timers")
+        lost.do("stream delete full --now --yes full")
+        with restored(lost) as (site, said):
+            assert "gets 500 outputs of transactions" in said
+            wait_for(lambda: records(site, "later") == 500)
 
 
 def test_a_repair_from_the_store_repeats_the_moves_that_their_targets_may_lack(_: Node) -> None:
@@ -394,6 +426,53 @@ def test_a_target_that_is_restored_last_fails_if_its_file_is_too_old(node: Node)
     for name in "jobs", "results":
         newer.do(f"stream restore {node.dir}/last-{name}.tar")
     assert newer.do("read results").split() == ["one", "two"]
+
+
+def test_a_target_fails_also_if_its_source_is_hidden_from_the_user(node: Node) -> None:
+    old = Site(node, "unseen")
+    old.do("stream ensure jobs --retention acked")
+    old.do("stream ensure results")
+    old.do("group ensure jobs workers")
+    old.do("pub jobs one")
+    back_up(old, "results", "jobs")
+    commit(old)
+    back_up(old, "jobs")
+    new = from_files(old, "jobs")
+    rules = "--rule=allow manage stream:results", "--rule=allow sub stream:results"
+    server = node.adminctl("-N", new.namespace, "user", "add", "clerk", *rules).strip()
+    (node.dir / "clerk").touch(0o600)
+    (node.dir / "clerk").write_text(server)
+    said = new.error(f"--server file:{node.dir}/clerk stream restore {node.dir}/unseen-results.tar")
+    assert "offsets 1 to 1 of 'results'" in " ".join(said.split()) and "jobs" not in said, said
+
+
+def test_a_restore_beside_the_original_target_repeats_no_move(node: Node) -> None:
+    site = Site(node, "beside")
+    add_jobs(site, "acked")
+    back_up(site, "results")
+    commit(site)
+    back_up(site, "jobs")
+    site.do("stream delete jobs --now --yes jobs")
+    site.do(f"stream restore {node.dir}/beside-jobs.tar")
+    assert jobs_left(site) == ["three"]
+
+
+def test_a_restore_fails_if_the_file_cannot_name_all_targets(node: Node) -> None:
+    old = Site(node, "wide")
+    link = Link(node, "", namespace="wide")
+    old.do("stream ensure jobs")
+    old.do("pub jobs", "job\n" * 17)
+    for offset in range(1, 18):
+        names = [f"out{offset}-{number}" for number in range(16)]
+        for name in names:
+            assert "ensure_ok" in link.ask("ensure", {"kind": "STREAM", "name": name, **CREATE})
+        batch = {"records": {"payload": "result"}}
+        commit_job(link, offset, [{"stream": name, "batch": batch} for name in names])
+        while "txn_ok" not in (answer := link.receive()):
+            assert "error" not in answer, answer
+    back_up(old, "jobs")
+    said = Site(node, "wide-new").error(f"stream restore {node.dir}/wide-jobs.tar")
+    assert "more streams than its file can name" in " ".join(said.split()), said
 
 
 def test_the_repeats_in_the_file_of_a_target_hide_no_missing_move(node: Node) -> None:

@@ -3,8 +3,8 @@
  *
  * A stored timer has `set_us` and `not_before_us`. A schedule has no run before that time, and one
  * with a period has a run exactly then. */
-#ifndef LOGD_TIMERS_RECORD_H
-#define LOGD_TIMERS_RECORD_H
+#ifndef COMMON_SCHEDULE_TIMER_RECORD_H
+#define COMMON_SCHEDULE_TIMER_RECORD_H
 
 #include "common/schedule/cron.h"
 #include "common/wire/batch.h"
@@ -45,6 +45,8 @@ uint64_t timer_record_begin_us(const struct timer_record *sent, uint64_t now_us)
 /* Give it the times with which it is stored, and append it to a batch. */
 void timer_record_stamp(struct timer_record *self, uint64_t now_us, uint64_t begin_us);
 void timer_record_append(const struct timer_record *self, struct buf *batch);
+/* Do both for each record of a checked batch, without regard to the timers that they replace. */
+void timer_batch_stamp(struct span batch, uint64_t now_us, struct buf *out);
 /* Append a tombstone. Only that of a confirmed cancel has a `timer`: pass 0 for the others. */
 void timer_record_append_tombstone(const struct timer_record *sent, uint64_t cancelled_us,
                                    struct buf *batch);

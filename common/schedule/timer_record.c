@@ -1,6 +1,6 @@
 /* timer_record: see the header. Owns nothing. Must not trust a stored record either: restores and
  * mirrors bring records that were never checked here. */
-#include "logd/timers/record.h"
+#include "common/schedule/timer_record.h"
 
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
@@ -230,6 +230,21 @@ void timer_record_append(const struct timer_record *self, struct buf *batch)
     timer_view_write(batch, &self->timer);
     pb_end(batch, timer);
     pb_end(batch, record);
+}
+
+void timer_batch_stamp(struct span batch, uint64_t now_us, struct buf *out)
+{
+    LOCAL_BUF(why);
+    while (batch.size != 0) {
+        struct timer_record sent;
+        (void) timer_record_next(&batch, &why, &sent); /* it was checked; its zone is not needed */
+        if (sent.record.is_null) {
+            timer_record_append_tombstone(&sent, 0, out);
+        } else {
+            timer_record_stamp(&sent, now_us, timer_record_begin_us(&sent, now_us));
+            timer_record_append(&sent, out);
+        }
+    }
 }
 
 void timer_record_append_tombstone(const struct timer_record *sent, uint64_t cancelled_us,
