@@ -237,7 +237,8 @@ static void finish_meta(struct request *request)
                                            .life_ms = life_ms,
                                            .patience_ms = life_ms,
                                            .term = line->term,
-                                           .revision = repeat->revision});
+                                           .revision = repeat->revision,
+                                           .arrived_ms = request->arrived_ms});
     } else if (request->type == RAILGUN__BUS_TYPE__BUS_LOG_READ && repeat->was_sent) {
         uint64_t waited_ms = now_of(request) - request->arrived_ms;
         uint64_t wait_ms = read_view(buf_span(meta)).wait_ms;
