@@ -13,7 +13,8 @@ void stamp_append(struct buf *message, const struct stamp *stamp)
     size_t begin = pb_begin(message, STAMP_FIELD);
     VIEW_WRITE(message, stamp, .origin = stamp->origin, .number = stamp->number,
                .oldest = stamp->oldest, .again = stamp->again, .life_ms = stamp->life_ms,
-               .patience_ms = stamp->patience_ms, .term = stamp->term, .revision = stamp->revision);
+               .patience_ms = stamp->patience_ms, .term = stamp->term, .revision = stamp->revision,
+               .arrived_ms = stamp->arrived_ms);
     pb_end(message, begin);
 }
 
@@ -46,7 +47,8 @@ struct stamp stamp_read(struct span message)
                           .life_ms = view.life_ms,
                           .patience_ms = view.patience_ms,
                           .term = view.term,
-                          .revision = view.revision};
+                          .revision = view.revision,
+                          .arrived_ms = view.arrived_ms};
 }
 
 void stamp_strip(struct buf *message)

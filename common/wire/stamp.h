@@ -12,7 +12,7 @@
 enum {
     STAMP_FIELD = 2000,
     STAMP_LIFE_MS_MAX = 300000, /* no change may have a later deadline, counted from its arrival */
-    STAMP_SIZE_MAX = 72,        /* of the whole field */
+    STAMP_SIZE_MAX = 96,        /* of the whole field */
 };
 
 struct stamp {
@@ -27,8 +27,10 @@ struct stamp {
     /* From that arrival until the deadline of this attempt. Only the catalogue reads it. */
     uint64_t patience_ms;
     uint64_t term; /* only logd reads it: the leader's term that this attempt is for; 0: any */
-    /* Only the catalogue reads it: the revision that frontd had when the change arrived. */
+    /* Only the catalogue reads these: frontd's revision and clock when the change arrived. A change
+     * that has waited for other steps may have a higher number than one that arrived later. */
     uint64_t revision;
+    uint64_t arrived_ms;
 };
 
 /* Append the stamp to a well-formed message. Appends nothing if its origin is 0. */

@@ -182,7 +182,8 @@ static int propose_stamped(struct changes *self, struct change *change,
     LOCAL_BUF(stamp);
     if (change->is_begun) {
         VIEW_WRITE(&stamp, stamp, .origin = change->stamp.origin, .number = change->stamp.number,
-                   .oldest = change->stamp.oldest, .life_ms = change->stamp.life_ms);
+                   .oldest = change->stamp.oldest, .life_ms = change->stamp.life_ms,
+                   .arrived_ms = change->stamp.arrived_ms);
         stamped.has_stamp = true;
         stamped.stamp = binary_of(stamp.data, stamp.size);
         stamped.has_subjects = change->subjects_size != 0;

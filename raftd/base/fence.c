@@ -17,7 +17,9 @@ struct mark {
     struct list link;
     uint64_t subject;
     uint64_t origin; /* of the last change */
-    uint64_t number; /* the highest since another origin has marked the subject */
+    /* Of that origin's changes since another origin has marked the subject: the last to arrive. */
+    uint64_t arrived_ms;
+    uint64_t number;
     struct fence_moment last;
     struct fence_moment of_others; /* `last` before this origin's first change */
 };
@@ -69,6 +71,13 @@ static void forget_old_marks(struct fence *self, uint64_t now_ms)
     }
 }
 
+/* For a stamp of the mark's origin. */
+static bool has_arrived_since(const struct stamp *stamp, const struct mark *mark)
+{
+    return stamp->arrived_ms != mark->arrived_ms ? stamp->arrived_ms > mark->arrived_ms
+                                                 : stamp->number >= mark->number;
+}
+
 void fence_mark(struct fence *self, struct span subjects, const struct stamp *stamp,
                 struct fence_moment moment)
 {
@@ -82,11 +91,13 @@ void fence_mark(struct fence *self, struct span subjects, const struct stamp *st
             (void) hash64_put(self->marks, subject, mark); /* it is new */
         }
         if (mark->origin != stamp->origin) {
-            mark->origin = stamp->origin;
-            mark->number = 0;
             mark->of_others = mark->last;
         }
-        mark->number = max_u64(mark->number, stamp->number);
+        if (mark->origin != stamp->origin || has_arrived_since(stamp, mark)) {
+            mark->origin = stamp->origin;
+            mark->arrived_ms = stamp->arrived_ms;
+            mark->number = stamp->number;
+        }
         mark->last = later_of(mark->last, moment);
         list_move_back(&self->by_age, &mark->link);
     }
@@ -110,7 +121,7 @@ bool fence_stops(const struct fence *self, struct span subjects, const struct st
         if (mark == NULL) {
             continue;
         }
-        bool came_before = mark->origin == stamp->origin && mark->number <= stamp->number;
+        bool came_before = mark->origin == stamp->origin && has_arrived_since(stamp, mark);
         if (may_follow_arrival(came_before ? mark->of_others : mark->last, stamp, arrival_ms)) {
             return true;
         }

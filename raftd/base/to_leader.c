@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/repeat.h"
 #include "common/wire/stamp.h"
 
 enum {
@@ -39,10 +40,10 @@ struct passed {
     uint64_t subject;
     struct buf meta;
     uint64_t ticket;
-    uint64_t deadline_ms;   /* as in bus_message */
-    uint64_t wait_until_ms; /* for a leader, if it has no deadline */
-    uint64_t request;       /* the bus request, while it is in flight */
-    uint32_t node;          /* where it was sent */
+    uint64_t deadline_ms; /* as in bus_message */
+    uint64_t arrived_ms;
+    uint64_t request; /* the bus request, while it is in flight */
+    uint32_t node;    /* where it was sent */
 };
 
 static void passed_end(struct passed *self)
@@ -72,15 +73,14 @@ static void passed_wait(struct passed *self)
 
 static bool is_harmless(const struct passed *self)
 {
-    return self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE ||
-           self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL ||
-           self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION;
+    return repeat_is_harmless(repeat_of_request(self->type, buf_span(&self->meta)));
 }
 
 /* The leader may have acted on the request. */
 static void passed_lose(struct passed *self)
 {
-    if (self->deadline_ms == 0 && is_harmless(self)) {
+    bool is_awaited = loop_now_ms(self->leader->loop) < self->arrived_ms + LEADER_PASS_MS;
+    if (self->deadline_ms == 0 && is_awaited && is_harmless(self)) {
         passed_wait(self);
     } else {
         passed_refuse(self, ERR_TIMEOUT, NULL);
@@ -159,7 +159,7 @@ static void leader_look(struct wheel_timer *timer, void *ud)
         if (passed_try(passed)) {
             continue;
         }
-        if (loop_now_ms(self->loop) < passed->wait_until_ms) {
+        if (loop_now_ms(self->loop) < passed->arrived_ms + LEADER_WAIT_MS) {
             passed_wait(passed);
             continue;
         }
@@ -213,8 +213,8 @@ static void leader_change(struct leader *self, uint32_t node, bool is_here)
 {
     /* The last leader answers only when its own disk has the change, which may take very long. */
     LIST_EACH (struct passed, passed, &self->sent, link) {
-        bool may_repeat = is_harmless(passed) || stamp_is_in(buf_span(&passed->meta));
-        if (may_repeat && (is_here || (node != 0 && node != passed->node))) {
+        bool is_left = is_here || (node != 0 && node != passed->node);
+        if (is_left && (is_harmless(passed) || stamp_read(buf_span(&passed->meta)).origin != 0)) {
             bus_request_cancel(self->bus, passed->request);
             passed_lose(passed);
         }
@@ -293,7 +293,7 @@ static struct passed *passed_new(struct leader *self, const struct bus_message *
     buf_append(&passed->meta, message->meta);
     passed->ticket = message->ticket;
     passed->deadline_ms = message->deadline_ms;
-    passed->wait_until_ms = loop_now_ms(self->loop) + LEADER_WAIT_MS;
+    passed->arrived_ms = loop_now_ms(self->loop);
     list_push_back(&self->waiting, &passed->link);
     return passed;
 }

@@ -415,7 +415,8 @@ static void arrive(struct world *world)
     *request = (struct request){.stamp = {.origin = 1 + below(world, FRONTDS),
                                           .number = world->request_count,
                                           .life_ms = world->flaw == SHORT_LIVES ? 1 : LIFE_MS,
-                                          .patience_ms = LIFE_MS},
+                                          .patience_ms = LIFE_MS,
+                                          .arrived_ms = world->now_ms},
                                 .arrival_ms = world->now_ms};
     request->stamp.revision = world->nodes[below(world, NODES)].state.applied;
     request->object = (uint8_t) below(world, OBJECTS);
@@ -593,6 +594,9 @@ TEST(the_fence_stops_only_a_late_change_whose_object_was_changed_by_a_stranger_o
     ck_assert(!stops(fence, "orders", (struct stamp){.origin = 2, .number = 9}, 6000));
     ck_assert(!stops(fence, "orders", (struct stamp){.origin = 1, .number = 8}, 6001));
     ck_assert(!stops(fence, "orders", (struct stamp){.origin = 2, .revision = 40}, 6001));
+    mark(fence, "passed", (struct stamp){.origin = 1, .number = 7, .arrived_ms = 30}, 5001);
+    ck_assert(
+        stops(fence, "passed", (struct stamp){.origin = 1, .number = 8, .arrived_ms = 20}, 6001));
     ck_assert(!stops(fence, "before", (struct stamp){.origin = 1, .number = 6}, 6001));
     ck_assert(!stops(fence, "other", (struct stamp){.origin = 1, .number = 6}, 6001));
 }
