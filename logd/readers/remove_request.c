@@ -168,7 +168,10 @@ static int propose(struct remove_request *self, struct stream *stream, struct an
     }
     int error = is_by_key ? find(self, stream, refusal) : 0;
     error = error == 0 ? table_prepare_removal(stream, is_by_key) : error;
-    error = error == 0 ? repeats_check(stream, self->ticket, self->object) : error;
+    if (error != 0) {
+        return error;
+    }
+    error = repeats_check(stream, self->ticket, self->object);
     if (error != 0) {
         return error;
     }

@@ -240,6 +240,20 @@ static int check_outputs(struct attempt *self)
                : 0;
 }
 
+static int check_request(struct attempt *self)
+{
+    int error = repeats_check(self->groups->stream, self->request->ticket, OBJECT_NONE);
+    if (error != 0) {
+        return error;
+    }
+    error = txn_read(self->request->body.bytes, &self->txn, &self->error.detail);
+    if (error != 0) {
+        return error;
+    }
+    error = check_claims(self);
+    return error != 0 ? error : check_outputs(self);
+}
+
 /* --- proposing --- */
 
 /* Returns the entry, without an owner if there is no memory. The batches are copied only once. */
@@ -360,10 +374,7 @@ static bool try_request(struct groups *groups, const struct txn_request *request
         .groups = groups, .request = request, .meta = log_txn_view(request->meta), .why = &why};
     struct logd *logd = stream_logd(groups->stream);
     uint64_t index = 0;
-    int error = txn_read(request->body.bytes, &attempt.txn, &attempt.error.detail);
-    error = error == 0 ? repeats_check(groups->stream, request->ticket, OBJECT_NONE) : error;
-    error = error == 0 ? check_claims(&attempt) : error;
-    error = error == 0 ? check_outputs(&attempt) : error;
+    int error = check_request(&attempt);
     if (error == 0) {
         error = propose(&attempt, &index);
     }

@@ -277,6 +277,19 @@ TEST(a_repeat_is_told_to_ask_again_while_the_first_attempt_is_under_way)
     }
 }
 
+TEST(a_full_disk_takes_a_stamped_purge_and_seek)
+{
+    begin(false);
+    rig.is_full = true;
+    stamp(false);
+    uint64_t seek = talk_control(0, TALK_GROUP, OP(SEEK), 5);
+    stamp_aged(ORIGIN, 2, false, 0);
+    uint64_t purged = purge();
+    rig_settle();
+    ck_assert_uint_eq(talk_number(seek, GROUP_CONTROL_OK__FLOOR), 4);
+    ck_assert_uint_eq(talk_number(purged, PURGE_OK__PURGED), 10);
+}
+
 TEST(a_repeated_transaction_is_answered_only_when_its_output_is_stored)
 {
     begin(false);
