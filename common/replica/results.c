@@ -194,15 +194,6 @@ void results_abandon(struct results *self, const struct stamp *stamp)
     }
 }
 
-void results_abandon_all(struct results *self)
-{
-    HASH_EACH (struct change, change, self != NULL ? self->changes : NULL) {
-        if (!change->has_result) {
-            change_drop(self, change);
-        }
-    }
-}
-
 void results_prune(struct results **self, uint64_t now_ms)
 {
     struct results *table = *self;
@@ -221,7 +212,7 @@ void results_prune(struct results **self, uint64_t now_ms)
         }
     }
     (void) hash_shrink(table->changes); /* it may be small enough */
-    if (results_count(table) == 0) {
+    if (hash64_count(table->origins) == 0) {
         results_destroy(self);
     }
 }
@@ -252,7 +243,7 @@ static int compare_ids(const void *one, const void *other)
 
 void results_write(const struct results *self, struct buf *out)
 {
-    if (results_count(self) == 0) {
+    if (self == NULL) {
         return;
     }
     uint64_t *ids = MEM_NEW_ARRAY(hash64_count(self->origins), uint64_t);
@@ -306,22 +297,6 @@ int results_read(struct results **self, struct span bytes, uint64_t now_ms)
     results_destroy(self);
     *self = table;
     return 0;
-}
-
-size_t results_count(const struct results *self)
-{
-    return self != NULL ? hash_count(self->changes) + hash64_count(self->origins) : 0;
-}
-
-size_t results_bytes(const struct results *self)
-{
-    size_t bytes = 0;
-    if (self != NULL) {
-        HASH64_EACH (const struct origin, origin, self->origins) {
-            bytes += origin->bytes;
-        }
-    }
-    return bytes;
 }
 
 void results_destroy(struct results **self)

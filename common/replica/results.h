@@ -54,7 +54,6 @@ void results_put(struct results **self, const struct stamp *stamp, const struct 
 void results_begin(struct results **self, const struct stamp *stamp);
 /* The change will not be applied here: its entry was cut, or was never proposed. */
 void results_abandon(struct results *self, const struct stamp *stamp);
-void results_abandon_all(struct results *self);
 
 /* Remove what has outlived its stamp, and free an empty table. It visits the whole table, but at most once in a second.
  * results_put calls it. Call it also from time to time, and before results_find: a full table gets
@@ -66,10 +65,6 @@ void results_write(const struct results *self, struct buf *out);
 /* Replace the table, also its notes of begun changes, with a KeptResults. Returns ERR_BAD_FORMAT
  * for malformed bytes, and then changes nothing. */
 int results_read(struct results **self, struct span bytes, uint64_t now_ms);
-
-/* The results, begun changes and origins of the table, and the size of all replies. */
-size_t results_count(const struct results *self);
-size_t results_bytes(const struct results *self);
 
 void results_destroy(struct results **self);
 

@@ -18,16 +18,6 @@ void stamp_append(struct buf *message, const struct stamp *stamp)
     pb_end(message, begin);
 }
 
-bool stamp_is_in(struct span message)
-{
-    for (struct pb_field field; pb_next(&message, &field) == 1;) {
-        if (field.number == STAMP_FIELD) {
-            return true;
-        }
-    }
-    return false;
-}
-
 struct stamp stamp_read(struct span message)
 {
     struct span last = {0};

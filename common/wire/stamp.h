@@ -36,9 +36,6 @@ struct stamp {
 /* Append the stamp to a well-formed message. Appends nothing if its origin is 0. */
 void stamp_append(struct buf *message, const struct stamp *stamp);
 
-/* Has the message a field with the stamp's number? A client's message must not. */
-bool stamp_is_in(struct span message);
-
 /* The last stamp of a message; earlier ones are not merged into it. All members are 0 if there is none. */
 struct stamp stamp_read(struct span message);
 

@@ -282,7 +282,8 @@ static void client_send(struct client *self, int type, struct span meta, void *u
     struct waiting *waiting = MEM_NEW(struct waiting);
     waiting->client = self;
     waiting->ud = ud;
-    struct bus_outgoing out = {.type = (uint16_t) type, .meta = meta, .expires = stamp_is_in(meta)};
+    struct bus_outgoing out = {
+        .type = (uint16_t) type, .meta = meta, .expires = stamp_read(meta).origin != 0};
     ck_assert_int_eq(bus_request(self->link, &out, CLIENT_WAIT_MS, client_on_done, waiting, NULL),
                      0);
 }

@@ -39,7 +39,7 @@ TEST(a_result_is_known_until_the_oldest_number_of_its_origin_passes_it)
     put(&table, STAMP(1, 4, .oldest = 3), 0);
     ck_assert_int_eq(state_of(table, STAMP(1, 2, .oldest = 1)), RESULT_ENDED);
     expect_known(table, STAMP(1, 3, .again = true));
-    ck_assert_uint_eq(results_bytes(table), 3 * strlen("no stream"));
+    expect_known(table, STAMP(2, 9, .again = true));
 }
 
 TEST(an_origin_is_remembered_for_the_life_of_a_result_that_was_dropped)
@@ -50,7 +50,7 @@ TEST(an_origin_is_remembered_for_the_life_of_a_result_that_was_dropped)
     results_prune(&table, 5000);
     expect_known(table, STAMP(1, 2, .again = true));
     results_prune(&table, 60000);
-    ck_assert_uint_eq(results_bytes(table), 0);
+    ck_assert_int_eq(state_of(table, STAMP(1, 2, .again = true)), RESULT_NEW);
     ck_assert_int_eq(state_of(table, STAMP(1, 1, .oldest = 1)), RESULT_ENDED);
     results_prune(&table, 64000);
     ck_assert_ptr_null(table);
@@ -72,8 +72,6 @@ TEST(a_begun_change_is_not_written_and_can_be_abandoned)
     results_abandon(table, STAMP(1, 2, .oldest = 1));
     ck_assert_int_eq(state_of(table, STAMP(1, 2, .again = true)), RESULT_NEW);
     ck_assert_int_eq(state_of(table, STAMP(1, 3, .again = true)), RESULT_BEGUN);
-    results_abandon_all(table);
-    ck_assert_int_eq(state_of(table, STAMP(1, 3, .again = true)), RESULT_NEW);
     expect_known(table, STAMP(1, 1, .again = true));
 }
 
@@ -120,8 +118,6 @@ TEST(a_stamp_is_appended_read_and_stripped)
     ck_assert(got.origin == 9 && got.number == 8 && got.oldest == 7 && got.again);
     ck_assert(got.life_ms == 6 && got.patience_ms == 5);
     buf_append_text(&meta, "\x1a\x7f"); /* a length past the end */
-    ck_assert(stamp_is_in(buf_span(&meta)));
     stamp_strip(&meta);
-    ck_assert(!stamp_is_in(buf_span(&meta)));
     ck_assert_str_eq(buf_text(&meta), "\x08\x01\x10\x02\x1a\x7f");
 }
