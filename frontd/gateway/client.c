@@ -173,6 +173,11 @@ void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, 
     }
 }
 
+static struct patience *patience_of(struct gateway_client *self, const struct gateway_frame *frame)
+{
+    return frame != NULL && frame->call != NULL ? &frame->call->patience : &self->patience;
+}
+
 int gateway_pass(struct gateway_client *self)
 {
     struct gateway_frame *frame = LIST_ENTRY(self->queue.next, struct gateway_frame, of_queue);
@@ -180,7 +185,9 @@ int gateway_pass(struct gateway_client *self)
     struct payload *bytes = payload_ref(frame->bytes);
     struct barrier_wait wait = frame->wait;
     session_swap_wait(self->session, &wait);
+    self->session->patience = *patience_of(self, frame);
     int result = session_frame(self->session, payload_span(bytes), bytes);
+    self->session->patience = (struct patience){0};
     session_swap_wait(self->session, &wait);
     payload_unref(&bytes);
     if (result == ERR_AGAIN) {
@@ -229,6 +236,7 @@ void gateway_call_end(struct gateway_call *call)
         call->pause.corr = 0;
     }
     call->next = NULL;
+    call->patience = (struct patience){0};
     LIST_FOREACH (&call->frames, node) {
         frame_free(call->client, LIST_ENTRY(node, struct gateway_frame, of_call));
     }
@@ -330,6 +338,9 @@ void *gateway_new_array(struct gateway_call *call, size_t count, size_t size)
 void gateway_deliver(struct gateway_client *self, const struct gateway_answer *answer)
 {
     struct gateway_frame *frame = answer->corr != 0 ? hash64_get(self->asked, answer->corr) : NULL;
+    if (answer->corr != 0 && answer->type != 0 && answer->error == 0) {
+        patience_extend(patience_of(self, frame), self->frontd);
+    }
     if (frame != NULL) {
         struct gateway_frame done = *frame;
         frame->note = NULL;

@@ -15,6 +15,7 @@
 #include "common/wire/client.pb-c.h"
 
 #include "common/base/foreign_name.h"
+#include "frontd/session/patience.h"
 #include "frontd/session/session.h"
 
 /* The type of a frame: its message's number in Frame.body. */
@@ -50,13 +51,14 @@ struct gateway_client {
     struct frontd *frontd;
     struct session *session;
     struct conn *conn;
-    struct buf partial;    /* the start of a request */
-    struct list queue;     /* struct gateway_frame: the session has not taken them yet */
-    uint64_t queued_bytes; /* 0: the queue is empty */
-    struct hash64 *asked;  /* the frames of calls, by corr, until they have their answers */
-    uint64_t corr;         /* the last one that was counted out */
-    bool is_waiting;       /* set by the protocol: each answer wakes the client */
-    bool has_begun;        /* it is too late for TLS */
+    struct buf partial;       /* the start of a request */
+    struct list queue;        /* struct gateway_frame: the session has not taken them yet */
+    uint64_t queued_bytes;    /* 0: the queue is empty */
+    struct hash64 *asked;     /* the frames of calls, by corr, until they have their answers */
+    uint64_t corr;            /* the last one that was counted out */
+    struct patience patience; /* as in a call, for the frames that have no call */
+    bool is_waiting;          /* set by the protocol: each answer wakes the client */
+    bool has_begun;           /* it is too late for TLS */
     bool is_working;
     bool is_woken; /* during the work */
 };
@@ -123,6 +125,9 @@ struct gateway_call {
     struct list frames;           /* without an answer */
     struct buf memory;            /* pointers to free */
     gateway_step_fn *next;        /* see gateway_then; or NULL */
+    /* The protocol sets it if a client waits for the call's changes. While the frames succeed in
+     * time, each next frame has at least timeouts.request, so that long work comes to its end. */
+    struct patience patience;
     struct {
         uint64_t corr; /* 0: the call does not pause */
         int error;
@@ -157,8 +162,6 @@ void gateway_call_go_on(struct gateway_call *call);
 /* Zeroed memory that ends with the call. */
 void *gateway_new_array(struct gateway_call *call, size_t count, size_t size);
 
-/* May the same request succeed later? */
-bool gateway_error_may_pass(int error);
 /* Does it say that the stream is missing, ends, or was replaced? */
 bool gateway_error_is_gone(int error);
 /* Append one line about an error, for clients that have no field for the detail. */

@@ -7,12 +7,6 @@
 #include "common/base/refusals.h"
 #include "common/wire/client.view.h"
 
-bool gateway_error_may_pass(int error)
-{
-    const struct err_info *info = error != 0 ? err_find(error) : NULL;
-    return info != NULL && (info->class_ == ERR_CLASS_RETRY || info->class_ == ERR_CLASS_UNSURE);
-}
-
 bool gateway_error_is_gone(int error)
 {
     return error != 0 && refusal_of(error, span_of("")) == REFUSAL_GONE;

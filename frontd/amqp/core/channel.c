@@ -125,14 +125,45 @@ void amqp_repeat(struct amqp_channel *self, gateway_step_fn *next)
     amqp_when_fresh(self, next);
 }
 
+static bool removes(uint32_t id)
+{
+    return id == AMQP_QUEUE_PURGE || id == AMQP_QUEUE_DELETE || id == AMQP_EXCHANGE_DELETE;
+}
+
+/* Limit the changes of the command's next step. But publishes that wait may need a declaration or a
+ * binding, however late it comes and even if their client has gone. */
+static void limit_changes(struct amqp_channel *self)
+{
+    bool is_limited = self->running != NULL &&
+                      (removes(self->running->id) || list_is_empty(&self->client->unstored));
+    uint64_t since_ms = self->pause_ms != 0 ? self->repeats_since_ms : amqp_now_ms(self->client);
+    self->call.patience = is_limited ? (struct patience){.arrived_ms = self->running->arrived_ms,
+                                                         .deadline_ms = since_ms + REPEAT_MS}
+                                     : (struct patience){0};
+}
+
+/* NO_QUORUM can also say that the change was too late: it would undo what another client has done
+ * meanwhile. A removal must not go on then, nor a command whose client has gone. */
+static bool may_be_too_late(const struct amqp_channel *self)
+{
+    return self->call.patience.deadline_ms != 0 &&
+           (removes(self->method.id) || conn_peer_has_closed(self->client->gateway.conn));
+}
+
 bool amqp_has_failed(struct amqp_channel *self, gateway_step_fn *again)
 {
     int error = self->error;
+    const struct err_info *info = error != 0 ? err_find(error) : NULL;
     LOCAL_BUF(text);
     if (error == ERR_GOING_AWAY && self->client->stage != AMQP_SERVES) {
         amqp_done(self, NULL); /* its later publishes have little time left */
-    } else if (gateway_error_may_pass(error) || gateway_error_is_gone(error) ||
+    } else if (error == ERR_TIMEOUT || (error == ERR_NO_QUORUM && may_be_too_late(self))) {
+        amqp_fail(self, AMQP_CONNECTION_FORCED, "%s", error_text(self, &text));
+    } else if ((info != NULL && info->class_ == ERR_CLASS_RETRY) || gateway_error_is_gone(error) ||
                error == ERR_VERSION_CONFLICT) {
+        if (!may_be_too_late(self)) { /* it is decided anew, for a client that still waits */
+            self->running->arrived_ms = amqp_now_ms(self->client);
+        }
         amqp_repeat(self, again);
     } else if (error != 0) {
         amqp_fail(self, error == ERR_DENIED ? AMQP_ACCESS_REFUSED : AMQP_PRECONDITION_FAILED, "%s",
@@ -350,6 +381,7 @@ static bool channel_step(struct amqp_channel *self)
             return false;
         }
         self->until = NULL;
+        limit_changes(self);
         gateway_call_go_on(&self->call);
         self->error = 0;
         if (self->running == NULL) { /* later commands must see what this one has changed */
@@ -411,6 +443,7 @@ void amqp_channels_take(struct amqp_client *client, struct amqp_command *command
     struct amqp_channel *self = hash64_get(client->channels, command->channel_number);
     command->channel = self != NULL ? self : channel_new(client, command->channel_number);
     command->read_ms = amqp_now_ms(client);
+    command->arrived_ms = conn_input_since_ms(client->gateway.conn);
     command->sending.mark = barrier_mark(client->gateway.frontd->barrier);
     command->serial = ++client->last_serial;
     if (command->id == AMQP_CHANNEL_CLOSE_OK) {

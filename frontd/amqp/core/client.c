@@ -368,8 +368,8 @@ static void client_closed(void *ud)
 static void client_begin(void *state, struct session *session)
 {
     static const struct gateway_protocol protocol = {
-        .outlet = {GATEWAY_OUTLET("amqp"), .checks_limits = true, .chooses_partitions = true,
-                   .checks_direct_replies = true,
+        .outlet = {GATEWAY_OUTLET("amqp"), .closes_when_it_gives_up = true, .checks_limits = true,
+                   .chooses_partitions = true, .checks_direct_replies = true,
                    .message_bytes_max = AMQP_BODY_MAX + AMQP_FRAME_MAX,
                    .has_publishes = amqp_channels_have_publishes,
                    .on_rights_changed = amqp_consumers_check_rights},

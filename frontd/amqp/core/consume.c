@@ -55,8 +55,8 @@ static struct amqp_consumer *joined(struct amqp_channel *channel, enum amqp_cons
     if (channel->error == ERR_FENCED) {
         amqp_fail(channel, AMQP_ACCESS_REFUSED, "queue '%.*s' in vhost '%s' in exclusive use",
                   AMQP_TEXT(method->queue), channel->client->vhost);
-    } else if (self == NULL || !amqp_has_failed(channel, again)) {
-        amqp_repeat(channel, again);
+    } else if (self == NULL || channel->error == ERR_TIMEOUT || !amqp_has_failed(channel, again)) {
+        amqp_repeat(channel, again); /* the dropped member has given back what it may have got */
     }
     return NULL;
 }

@@ -9,7 +9,7 @@
 
 #include "frontd/amqp/core/objects.h"
 
-enum { GET_IDLE_MS = 1500, SYNC_ATTEMPTS = 3 };
+enum { GET_IDLE_MS = 1500 };
 
 #define EVENT(name) RAILGUN__GROUP_EVENT__TYPE__EVENT_##name
 
@@ -37,36 +37,17 @@ static struct gateway_call *asking(struct amqp_consumer *self)
     return &self->call;
 }
 
-/* With attempt 0 it may fail: it only returns messages, which come again anyway. */
-static void ask_sync(struct amqp_consumer *self, unsigned attempt)
-{
-    gateway_consumer_ack(&self->member, asking(self))->note = mem_copy(&attempt, sizeof(attempt));
-    self->is_unsynced = false;
-    self->open_syncs++;
-}
-
-/* A former leader may answer before the session has gone to the next one. The session tells that
- * one what was acknowledged, or reports the loss of the member. So an empty Ack is enough. */
-static void sync_answered(struct amqp_consumer *self, unsigned attempt, int error)
-{
-    if (attempt == 0 || !gateway_error_may_pass(error) || stream_of(self) == NULL) {
-        return;
-    }
-    if (attempt < SYNC_ATTEMPTS && self->member.channel != 0 && self->state != AMQP_LEFT) {
-        ask_sync(self, attempt + 1);
-    } else {
-        close_for_loss(self, "its leader has not confirmed the acknowledgements");
-    }
-}
-
-/* Only a durable Ack has a note. The other requests are tidied up without their answers. */
+/* Only a durable Ack has a note: whether it finishes messages. Otherwise it may fail, because it only
+ * returns messages, which come again anyway. The other requests need no answers. */
 static void consumer_answered(struct gateway_call *call, void *note,
                               const struct gateway_answer *answer)
 {
     struct amqp_consumer *self = (struct amqp_consumer *) call;
-    if (note != NULL) {
-        self->open_syncs--;
-        sync_answered(self, *(const unsigned *) note, answer->error);
+    const struct err_info *info = answer->error != 0 ? err_find(answer->error) : NULL;
+    self->open_syncs -= note != NULL;
+    if (note != NULL && *(const bool *) note && stream_of(self) != NULL && info != NULL &&
+        (info->class_ == ERR_CLASS_RETRY || info->class_ == ERR_CLASS_UNSURE)) {
+        close_for_loss(self, "its leader has not confirmed the acknowledgements");
     }
     amqp_consumer_touch(self);
 }
@@ -160,8 +141,10 @@ static void sync_verdicts(struct amqp_consumer *self)
 {
     if (self->member.channel != 0 &&
         (self->is_unsynced || gateway_consumer_has_acks(&self->member))) {
-        ask_sync(self, self->has_finished_some ? 1 : 0);
-        self->has_finished_some = false;
+        gateway_consumer_ack(&self->member, asking(self))->note =
+            mem_copy(&self->has_finished_some, sizeof(bool));
+        self->has_finished_some = self->is_unsynced = false;
+        self->open_syncs++;
     }
 }
 

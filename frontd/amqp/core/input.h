@@ -22,6 +22,7 @@ struct amqp_command {
     struct list of_unstored;
     uint64_t serial; /* its place among all commands of the connection */
     uint64_t read_ms;
+    uint64_t arrived_ms; /* see patience.h */
     uint64_t sequence;   /* for its confirm; 0: it gets none */
     char *reply_address; /* owned; may be NULL */
     bool is_mandatory;

@@ -42,6 +42,9 @@ void web_ask_parts(struct web_call *call, uint32_t channel, uint32_t type, struc
     if (self->now.writing == WRITING_DONE) {
         return;
     }
+    if (conn_input_since_ms(self->gateway.conn) != self->gateway.patience.arrived_ms) {
+        self->gateway.patience = patience_of_input(self->gateway.session, 0);
+    }
     if (!gateway_try_send(&self->gateway, channel, corr, type, first, second)) {
         web_fail(call, ERR_OVERLOADED, "no memory for the request");
     }
@@ -395,7 +398,7 @@ static void client_tick(struct wheel_timer *timer, void *ud)
 void web_client_begin(void *web, struct conn *conn)
 {
     static const struct gateway_protocol protocol = {
-        .outlet = {GATEWAY_OUTLET("http")},
+        .outlet = {GATEWAY_OUTLET("http"), .closes_when_it_gives_up = true},
         .conn = {client_input, client_end, client_last, .on_room = client_room, client_closed},
         .step = client_step,
         .steps_max = STEPS_PER_TURN,

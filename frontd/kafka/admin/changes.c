@@ -623,7 +623,8 @@ static void create_begin(struct kafka_call *call)
 {
     int64_t only_validates = 0;
     changes_read(call, create_read, create_write, NEED_CREATE);
-    KAFKA_READ(&call->in, SKIP(I32), GET(I8, &only_validates, .since = 1));
+    kafka_read_timeout(call);
+    KAFKA_READ(&call->in, GET(I8, &only_validates, .since = 1));
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 2));
     changes_add(call, only_validates);
 }
@@ -700,7 +701,8 @@ static void grow_begin(struct kafka_call *call)
 {
     int64_t only_validates = 0;
     changes_read(call, grow_read, grow_write, NEED_GROW);
-    KAFKA_READ(&call->in, SKIP(I32), GET(I8, &only_validates));
+    kafka_read_timeout(call);
+    KAFKA_READ(&call->in, GET(I8, &only_validates));
     KAFKA_WRITE(&call->out, PUT(I32, 0));
     changes_add(call, only_validates);
 }
@@ -865,6 +867,7 @@ static void delete_first(struct kafka_call *call)
 static void delete_begin(struct kafka_call *call)
 {
     changes_read(call, delete_read, delete_write, NEED_DELETE);
+    kafka_read_timeout(call);
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1));
     if (call->in.is_bad) {
         kafka_reply(call);

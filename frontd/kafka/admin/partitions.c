@@ -71,6 +71,7 @@ void admin_delete_records(struct kafka_call *call)
 {
     call->state = KAFKA_NEW(call, 1, struct partitions);
     (void) partitions_read(call, call->state, purge_read);
+    kafka_read_timeout(call);
     partitions_check(call, call->state, NEED_DELETE, span_of(""));
     describe_all(call, purge_begin, purge_reply);
 }

@@ -87,7 +87,8 @@ static void reassignments_begin(struct kafka_call *call)
     struct kafka_in *in = &call->in;
     int64_t may_change_factor = true;
     int64_t topics = 0;
-    KAFKA_READ(in, SKIP(I32), GET(I8, &may_change_factor, .since = 1), GET(ARRAY, &topics));
+    kafka_read_timeout(call);
+    KAFKA_READ(in, GET(I8, &may_change_factor, .since = 1), GET(ARRAY, &topics));
     for (; topics > 0 && !in->is_bad; topics--) {
         struct span topic = {0};
         int64_t count = 0;

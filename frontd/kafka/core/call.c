@@ -2,9 +2,13 @@
  * frame or free a call from inside the outlet: only client.c asks for that. */
 #include "frontd/kafka/core/private.h"
 
+#include "common/base/minmax.h"
+
 #include "frontd/kafka/core/brokers.h"
 
 enum { LOOK_MS = 250, COPY_BYTES_MAX = 4096 };
+/* With a shorter timeout, a client only asks not to wait: it still wants the change. */
+enum { TIMEOUT_MS_MIN = 1000, TIMEOUT_MS_MAX = 120 * 1000 };
 
 /* --- frames --- */
 
@@ -175,12 +179,24 @@ struct open_call *kafka_call_new(struct kafka_client *client)
     KAFKA_READ(&self->call.in, SKIP(I32));
     KAFKA_WRITE(&self->call.out, PUT(I32, 0)); /* room for the length */
     gateway_call_begin(&self->inner, &client->gateway, on_answer);
+    self->inner.patience = patience_of_input(client->gateway.session, 0);
     list_init(&self->inserts);
     wheel_timer_init(&self->timer, look_for_leaders, self);
     list_push_back(&client->calls, &self->of_client);
     client->call_count++;
     client->kept_bytes += self->request.size;
     return self;
+}
+
+void kafka_read_timeout(struct kafka_call *call)
+{
+    struct patience *patience = &kafka_inner(call)->patience;
+    int64_t timeout_ms = 0;
+    KAFKA_READ(&call->in, GET(I32, &timeout_ms));
+    if (timeout_ms >= TIMEOUT_MS_MIN) {
+        patience->deadline_ms =
+            patience->arrived_ms + min_u64((uint64_t) timeout_ms, TIMEOUT_MS_MAX);
+    }
 }
 
 void kafka_call_free(struct open_call *self)

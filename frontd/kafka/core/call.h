@@ -96,6 +96,8 @@ void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_a
 /* The same for the server's own work, which needs none of the user's rights. */
 void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span body,
                          kafka_answer_fn *answer, void *ud);
+/* Read the request's timeout_ms. The call's changes then have that long to begin. */
+void kafka_read_timeout(struct kafka_call *call);
 /* Call `next` once, as soon as all frames of this call have their answers, also if there were none.
  * It may ask again. */
 void kafka_then(struct kafka_call *call, kafka_step_fn *next);

@@ -342,9 +342,9 @@ static void client_tick(struct wheel_timer *timer, void *ud)
 void kafka_begin(void *kafka, struct session *session)
 {
     static const struct gateway_protocol protocol = {
-        .outlet = {GATEWAY_OUTLET("kafka"), .checks_limits = true, .knows_packed = true,
-                   .checks_expiry = true, .limits_own_reads = true, .chooses_partitions = true,
-                   .is_coordinator = true},
+        .outlet = {GATEWAY_OUTLET("kafka"), .closes_when_it_gives_up = true, .checks_limits = true,
+                   .knows_packed = true, .checks_expiry = true, .limits_own_reads = true,
+                   .chooses_partitions = true, .is_coordinator = true},
         .conn = {client_input, client_end, client_last, .on_room = client_wake, client_closed},
         .step = client_step,
         .steps_max = STEPS_PER_TURN,

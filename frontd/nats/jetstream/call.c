@@ -10,8 +10,6 @@
 #include "frontd/nats/jetstream/offline.h"
 #include "frontd/session/auth.h"
 
-enum { REPEATS_MAX = 200, REPEAT_MS = 25 };
-
 /* --- frames and calls --- */
 
 static void on_answer(struct gateway_call *inner, void *note, const struct gateway_answer *answer)
@@ -81,67 +79,12 @@ bool jet_ask_begin(struct jet_call *call, uint32_t type, jet_done_fn *done)
     return true;
 }
 
-static void frame_send(struct jet_call *call, uint32_t channel, uint64_t marks, uint32_t type,
-                       struct span body, jet_done_fn *done)
+static void ask(struct jet_call *call, uint32_t channel, uint64_t marks, uint32_t type,
+                struct span body, jet_done_fn *done)
 {
     if (jet_ask_begin(call, type, done)) {
         (void) gateway_ask(&call->inner, channel, marks, type, body);
     }
-}
-
-/* A frame that changes a stream's log. logd refuses it for a moment while the stream gets another
- * leader, or while a table is scanned. NATS's clients would not repeat their request. */
-struct log_change {
-    uint32_t channel;
-    uint64_t marks;
-    uint32_t type;
-    struct buf body;
-    jet_done_fn *done;
-    unsigned repeats; /* of all such frames of the call */
-};
-
-static void log_change_release(void *state)
-{
-    struct log_change *self = state;
-    buf_release(&self->body);
-}
-
-static const struct jet_job log_change_job = {sizeof(struct log_change), log_change_release};
-
-static jet_done_fn log_change_answered;
-
-static void log_change_send(struct jet_call *call, const struct gateway_answer *answer)
-{
-    const struct log_change *self = jet_state(call, &log_change_job);
-    (void) answer;
-    frame_send(call, self->channel, self->marks, self->type, buf_span(&self->body),
-               log_change_answered);
-}
-
-static void log_change_answered(struct jet_call *call, const struct gateway_answer *answer)
-{
-    struct log_change *self = jet_state(call, &log_change_job);
-    if (answer->error == ERR_OVERLOADED && ++self->repeats < REPEATS_MAX) {
-        jet_pause(call, REPEAT_MS, log_change_send);
-    } else {
-        self->done(call, answer);
-    }
-}
-
-static void ask(struct jet_call *call, uint32_t channel, uint64_t marks, uint32_t type,
-                struct span body, jet_done_fn *done)
-{
-    if (type != BODY(PURGE) && type != BODY(REMOVE) && type != BODY(GROUP_CONTROL)) {
-        frame_send(call, channel, marks, type, body, done);
-        return;
-    }
-    struct log_change *change = jet_state(call, &log_change_job);
-    change->channel = channel;
-    change->marks = marks;
-    change->type = type;
-    change->done = done;
-    buf_set(&change->body, body);
-    log_change_send(call, NULL);
 }
 
 void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct span body,

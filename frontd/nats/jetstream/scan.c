@@ -6,8 +6,7 @@
 
 #define AT(name) RAILGUN__START__AT__AT_##name
 
-enum { COLLECTED_BYTES_MAX = 32 << 20, SCAN_RETRIES_MAX = 200, SCAN_RETRY_MS = 25 };
-enum { SCAN_LAPS_MAX = 100, PAGE_RECORDS = 10000 };
+enum { COLLECTED_BYTES_MAX = 32 << 20, SCAN_LAPS_MAX = 100, PAGE_RECORDS = 10000 };
 
 static jet_done_fn scanned;
 
@@ -44,12 +43,6 @@ static uint64_t collected_by_others(const struct jet *jet)
         bytes += call != NULL ? collected_by(call) : 0;
     }
     return bytes;
-}
-
-static void scan_again(struct jet_call *call, const struct gateway_answer *answer)
-{
-    (void) answer;
-    scan_from(call, call->scan.page_from);
 }
 
 static bool is_beyond_limits(const struct jet_call *call)
@@ -94,11 +87,6 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
     struct jet_scan *scan = &call->scan;
     struct read_ok_view page = read_ok_view(answer->body);
     uint64_t next = page.next_offset;
-    if (answer->error == ERR_OVERLOADED && ++scan->retries < SCAN_RETRIES_MAX) {
-        /* logd is still building its table of keys */
-        jet_pause(call, SCAN_RETRY_MS, scan_again);
-        return;
-    }
     if (answer->error == ERR_OUT_OF_RANGE && scan->page_from != 0 &&
         scan->page_from < error_view(answer->body).first_offset) {
         scan_from(call, 0);

@@ -49,7 +49,6 @@ struct jet_scan {
     jet_done_fn *done;
     struct buf read; /* Read without `start` */
     uint32_t pages;
-    uint32_t retries;
     uint32_t laps; /* how often `end` has moved */
 };
 
