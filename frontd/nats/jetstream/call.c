@@ -128,8 +128,7 @@ static void error_put(struct json_writer *out, struct jet *self, enum jet_refusa
                       const char *hint)
 {
     if ((refusal == JET_NO_STREAM || refusal == JET_NO_CONSUMER) &&
-        (self->host->is_isolated(self->client) ||
-         barrier_is_silent(self->frontd->barrier, BARRIER_BRIEF_MS))) {
+        (self->host->is_isolated(self->client) || barrier_is_in_doubt(self->frontd->barrier))) {
         jet_note_miss(self);
         refusal = JET_UNAVAILABLE;
         hint = "this node is cut off or outdated, and does not know the name";
