@@ -38,6 +38,7 @@ struct barrier {
     struct question answered; /* the copy does not have its revision yet; number 0: none */
     struct question passed;   /* the last one whose revision the copy has reached */
     uint64_t wanted;          /* the highest mark that was checked */
+    uint64_t failed;          /* the highest mark of a wait that has failed */
     uint64_t request;         /* of the bus; 0: no question is open */
     unsigned failures;        /* questions in a row without an answer */
     uint64_t silent_ms;       /* for how long marks have waited without progress */
@@ -173,18 +174,26 @@ enum barrier_state barrier_check(struct barrier *self, struct barrier_wait *wait
     if (wait->mark == 0) {
         *wait = (struct barrier_wait){.mark = barrier_mark(self), .since_ms = now_of(self)};
     }
-    bool has_passed = barrier_has_passed(self, wait->mark, waiter);
-    wait->has_failed = !has_passed && (now_of(self) >= wait->since_ms + patience_ms ||
-                                       barrier_is_silent(self, patience_ms));
-    if (has_passed) {
+    wait->has_failed = false;
+    if (barrier_has_passed(self, wait->mark, waiter)) {
         return BARRIER_PASSED;
     }
-    return wait->has_failed ? BARRIER_FAILED : BARRIER_WAITS;
+    if (now_of(self) < wait->since_ms + patience_ms && !barrier_is_silent(self, patience_ms)) {
+        return BARRIER_WAITS;
+    }
+    wait->has_failed = true;
+    self->failed = max_u64(self->failed, wait->mark);
+    return BARRIER_FAILED;
 }
 
 bool barrier_is_silent(const struct barrier *self, uint64_t ms)
 {
     return self->silent_ms >= ms;
+}
+
+bool barrier_is_in_doubt(const struct barrier *self)
+{
+    return self->failed > self->passed.number;
 }
 
 const char *barrier_problem(const struct barrier *self)

@@ -55,6 +55,8 @@ enum barrier_state barrier_check(struct barrier *self, struct barrier_wait *wait
                                  uint64_t patience_ms, struct barrier_waiter *waiter);
 /* Has the leader left the barrier's questions unanswered for this long? */
 bool barrier_is_silent(const struct barrier *self, uint64_t ms);
+/* Has some request's wait failed, whose mark has still not passed? */
+bool barrier_is_in_doubt(const struct barrier *self);
 /* Say why the leader does not answer, for the detail of an Error. */
 const char *barrier_problem(const struct barrier *self);
 

@@ -147,6 +147,10 @@ static void consume_resume(struct request *request)
     if (channel == NULL || channel->sm.state != CHANNEL_ENSURING) {
         return;
     }
+    if (catalog_revision(request->frontd->catalog) < request->number) {
+        attach_refuse(channel, ERR_NO_QUORUM, "the new group has not reached this node yet");
+        return;
+    }
     /* Another consumer may have created the group at the same time. */
     struct session *session = channel->session;
     const struct catalog_stream *stream = session_stream(session, channel->consume.stream);

@@ -421,8 +421,7 @@ int session_find_any_group(struct session *self, const struct catalog_stream *st
     const struct frontd *frontd = self->frontd;
     *ret_group = catalog_find_group(frontd->catalog, stream, name);
     /* Gateways often name groups in memory, and have passed the barrier for their client's call. */
-    bool has_passed = frontd->ports != NULL &&
-                      !barrier_is_silent(frontd->barrier, BARRIER_BRIEF_MS) &&
+    bool has_passed = frontd->ports != NULL && !barrier_is_in_doubt(frontd->barrier) &&
                       !freshness_is_stuck(frontd->freshness);
     return *ret_group != NULL || name.size == 0 || has_passed ? 0
                                                               : frame_await_leader_briefly(self);

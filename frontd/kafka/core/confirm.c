@@ -7,6 +7,7 @@ static void await_leader(struct kafka_call *call, uint64_t patience_ms, kafka_st
 {
     struct open_call *self = open_call_of(call);
     call->is_catalog_confirmed = false;
+    self->tells_doubt = true;
     self->wait = (struct barrier_wait){0};
     self->patience_ms = self->client->login == LOGIN_ASKED ? patience_ms : 0;
     kafka_then(call, next);
@@ -16,6 +17,7 @@ void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
 {
     if (kafka_is_in_cluster(call->frontd)) {
         kafka_prepare_change(call, next);
+        open_call_of(call)->tells_doubt = false; /* the caller chooses its own errors */
     } else {
         call->is_catalog_confirmed = true;
         kafka_then(call, next);
@@ -44,6 +46,6 @@ bool kafka_awaits_leader(struct open_call *self)
     }
     self->patience_ms = 0;
     self->call.is_catalog_confirmed = state == BARRIER_PASSED;
-    self->call.is_catalog_in_doubt = state == BARRIER_FAILED;
+    self->call.is_catalog_in_doubt = state == BARRIER_FAILED && self->tells_doubt;
     return false;
 }

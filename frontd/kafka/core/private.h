@@ -124,6 +124,7 @@ struct open_call {
     size_t inserted_bytes;
     kafka_step_fn *next;
     struct barrier_wait wait;
+    bool tells_doubt;     /* a wait in vain sets call.is_catalog_in_doubt */
     uint64_t patience_ms; /* how long `next` may wait at the read barrier; 0: it does not wait */
     const struct kafka_broker *brokers; /* NULL until needed */
     size_t broker_count;
