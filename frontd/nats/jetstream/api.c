@@ -143,6 +143,7 @@ void jet_api(struct jet *self, struct span subject, const struct nats_message *m
 {
     struct jet_call *call = jet_call_new(self, message->reply);
     const struct route *route = route_of(subject);
+    call->inner.patience = patience_of_input(self->session, 0);
     call->type = route != NULL ? route->type : NULL;
     call->is_direct = span_begins_with(subject, span_of("API.DIRECT.")) ||
                       span_begins_with(subject, span_of("API.CONSUMER.MSG."));
