@@ -13,6 +13,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
+#include "frontd/base/answer.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/topic.h"
 #include "frontd/rgp/frames.h"
@@ -149,21 +150,28 @@ void admin_describe(struct admin *self, size_t index, bool is_group)
                           .group = span_of(is_group ? self->group : "")));
 }
 
-static void pass_error_after(struct admin *self, const char *before, struct span error)
+/* With `has_acted`, the client must not get an error that says that nothing was done. */
+static void pass_error_after(struct admin *self, const char *before, struct span error,
+                             bool has_acted)
 {
     LOCAL_BUF(body);
     LOCAL_BUF(detail);
     struct error_view view = error_view(error);
     buf_append_text(&detail, before);
     buf_append(&detail, view.detail.size != 0 || before[0] == '\0' ? view.detail : view.text);
-    pb_append_without(&body, error, ERROR__DETAIL);
+    if (has_acted && (view.code == -ERR_NO_QUORUM || view.code == -ERR_OVERLOADED)) {
+        answer_error_body(&body, ERR_TIMEOUT, NULL);
+    } else {
+        pb_append_without(&body, error, ERROR__DETAIL);
+    }
     errand_reply(&self->errand, BODY(ERROR), VIEW_WRITE(&body, error, .detail = buf_span(&detail)));
 }
 
 void admin_pass_error(struct admin *self, const char *stream, struct span error)
 {
     bool is_first = !self->is_whole || strcmp(stream, self->parts[0].name) == 0;
-    pass_error_after(self, is_first ? "" : STR_FORMAT(300, "partition '%s': ", stream), error);
+    pass_error_after(self, is_first ? "" : STR_FORMAT(300, "partition '%s': ", stream), error,
+                     false);
 }
 
 bool admin_has_failed(struct admin *self, int harmless)
@@ -260,7 +268,8 @@ static bool take_answers(struct admin *self, size_t done)
             done++;
         } else if (answer->error == ERR_NOT_FOUND && self->group[0] != '\0') {
             missing = missing != NULL ? missing : answer;
-        } else if (failed == NULL) {
+        } else if (failed == NULL ||
+                   (answer->error == ERR_TIMEOUT && failed->error != ERR_TIMEOUT)) {
             failed = answer;
         }
     }
@@ -273,7 +282,7 @@ static bool take_answers(struct admin *self, size_t done)
                                     "only %zu of %zu partitions are done, so repeat the request. "
                                     "Partition '%s': ",
                                     done, self->count, self->parts[failed->tag].name),
-                         buf_span(&failed->body));
+                         buf_span(&failed->body), true);
     }
     return failed == NULL;
 }
