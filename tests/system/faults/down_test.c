@@ -107,8 +107,8 @@ TEST_WITHIN(a_request_waits_for_a_logd_that_restarts, 60)
     }
     ck_assert_uint_gt(load_finish(&load, LONG), 100);
     ck_assert_uint_eq(history_count(history, OUTCOME_FAIL), 0);
-    /* one publish was in flight at each kill */
-    ck_assert_uint_le(history_count(history, OUTCOME_UNKNOWN), 5);
+    /* although one publish was in flight at each kill */
+    ck_assert_uint_eq(history_count(history, OUTCOME_UNKNOWN), 0);
 }
 
 TEST_WITHIN(a_hung_logd_is_an_unknown_outcome_and_not_a_hung_client, 60)
