@@ -419,8 +419,10 @@ static bool client_step(void *ud, struct span *input)
         return result != ERR_AGAIN;
     }
     gateway->is_woken = false;
-    if ((!gateway_begins_tls(gateway, input) && take_input(self, input)) ||
-        gateway->queued_bytes != 0) {
+    if (nats_holds_input(self->nats)) {
+        conn_block(gateway->conn);
+    } else if ((!gateway_begins_tls(gateway, input) && take_input(self, input)) ||
+               gateway->queued_bytes != 0) {
         return true;
     }
     if (conn_state(gateway->conn) < CONN_CLOSING) { /* the input at hand is taken, or waits */

@@ -1,7 +1,8 @@
 /* isolated: sends clients to other nodes while this one would lose their messages. That is so when
  * its catalogue is outdated, or when it does not reach most machines.
  *
- * An outdated node knows that others are better, so it closes all connections and lets nobody in.
+ * An outdated node first holds its clients' input, because another node's raftd will soon serve it.
+ * If it stays outdated, others are better: it closes all connections and lets nobody in.
  * A node that reaches no others cannot tell whether it is cut off or they are down. It closes each
  * client's connection once. One that comes back after a while has found no other node, and may
  * stay. If it needs streams that are out of reach, it is sent to look again from time to time.
@@ -19,6 +20,7 @@
 enum {
     LOOK_MS = 250,
     CUT_OFF_MS = 1000, /* sessions that begin or restart take less */
+    HOLD_MS = 3000,    /* frontd/catalog/standby.c finds another raftd in less */
     VISIT_MS = 2000,   /* a new client learns the other addresses, and a short program finishes */
     AWAY_MS = 500,     /* some clients try the same node first */
     RETRY_MS = 10000,  /* nats.js usually does, and may take so long if it is busy */
@@ -59,10 +61,24 @@ bool nats_is_isolated(const struct nats *self)
     return is_cut_off(self) || freshness_is_stuck(self->frontd->freshness);
 }
 
-static bool is_closed(const struct nats *self)
+static bool has_better_node(const struct nats *self)
 {
     return freshness_is_stuck(self->frontd->freshness) && self->cut_off_ms == 0 &&
            has_other_gateway(self);
+}
+
+bool nats_holds_input(struct nats *self)
+{
+    if (!has_better_node(self)) {
+        return false;
+    }
+    self->outdated_ms = self->outdated_ms != 0 ? self->outdated_ms : now_of(self);
+    return now_of(self) < self->outdated_ms + HOLD_MS;
+}
+
+static bool is_closed(struct nats *self)
+{
+    return has_better_node(self) && !nats_holds_input(self);
 }
 
 void nats_warn_if_isolated(struct nats_client *self, struct span subject)
@@ -85,7 +101,7 @@ static uint64_t host_of(const struct nats_client *self)
 
 bool nats_is_turned_away(const struct nats_client *self)
 {
-    const struct nats *nats = self->nats;
+    struct nats *nats = self->nats;
     struct departure *host =
         nats->departures != NULL ? hash64_get(nats->departures, host_of(self)) : NULL;
     if (host == NULL) {
@@ -156,7 +172,11 @@ void nats_isolation_look(struct wheel_timer *timer, void *ud)
     } else if (self->cut_off_ms == 0) {
         self->cut_off_ms = now_of(self);
     }
-    if (!nats_is_isolated(self) || !has_other_gateway(self)) {
+    if (self->outdated_ms != 0 && !has_better_node(self)) {
+        self->outdated_ms = 0;
+        frontd_retry(self->frontd);
+    }
+    if (!nats_is_isolated(self) || !has_other_gateway(self) || nats_holds_input(self)) {
         nats_departures_free(self);
         return;
     }

@@ -24,6 +24,7 @@ struct nats {
     uint64_t connections;
     struct nats_history *history;
     struct wheel_timer isolation_timer;
+    uint64_t outdated_ms;      /* since when other nodes are known to be better; 0: they are not */
     uint64_t cut_off_ms;       /* since when most nodes are out of reach; 0: they are not */
     struct hash64 *departures; /* when each client and host was sent away; NULL: none is */
     uint64_t *received;
@@ -112,6 +113,8 @@ void nats_figures_end(struct nats_client *self);
 
 /* May the catalogue here lack streams, for longer than a moment? */
 bool nats_is_isolated(const struct nats *self);
+/* Must all input wait? frontd_retry follows, unless the connections are closed. */
+bool nats_holds_input(struct nats *self);
 /* Must this new connection try the other nodes? */
 bool nats_is_turned_away(const struct nats_client *self);
 /* Call it for a plain publish that no stream has taken. */
