@@ -110,9 +110,12 @@ static void take_back(struct request *request)
     begin_waiting(request);
 }
 
+/* A request that has only waited for its turn is still sent: its client may not care for answers. */
 static bool has_lost_client(const struct request *request)
 {
-    return request->client != 0 && request->session == NULL && !request->outlives_client;
+    const struct upstream *target = request->repeat.line->target;
+    return request->client != 0 && request->session == NULL && !request->outlives_client &&
+           (request->repeat.was_sent || target == NULL || upstream_link(target) == NULL);
 }
 
 /* Is it useless to send the request, now or later? Late publishes are not sent either: after a long
@@ -541,6 +544,7 @@ static void look_at_line(struct lines *self, struct line *line, struct list *ove
             take_back(request);
         }
         if (request->repeat.is_waiting && is_over(request)) {
+            request->deadline_ms = now_ms; /* so it stays over while the others end */
             list_push_back(over, &request->of_queue);
         } else if (request->bus_id == 0) {
             uint64_t due_ms = request->repeat.due_ms;

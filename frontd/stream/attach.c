@@ -286,6 +286,10 @@ void channel_attach(struct channel *self)
     struct request *request = frontd_request_new(frontd, attach_done);
     request->consumer = self->consumer;
     request->number = ++self->attach_serial;
+    if (self->corr != 0) { /* Consume follows the client's earlier changes, such as a seek */
+        request->client = self->session->publisher;
+        request->outlives_client = true;
+    }
     to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, stream, buf_span(&meta),
                 0);
 }

@@ -312,3 +312,35 @@ TEST_WITH(client, an_ack_that_a_former_leader_keeps_is_repeated_after_the_comeba
                VIEW_WRITE(&body, cancel, .code = -ERR_NOT_LEADER), (struct span){0});
     expect_repeated_ack(client);
 }
+
+TEST_WITH(client, pipelined_changes_are_carried_out_although_their_connection_has_closed)
+{
+    struct front *front = client->front;
+    struct client other;
+    client_open(&other, front);
+    begin(client, CLUSTER_LEVEL_SEVEN);
+    pause_group(&other, 1);
+    pause_group(&other, 2);
+    ping(&other);
+    ck_assert_int_eq(shutdown(other.fd, SHUT_WR), 0);
+    client_expect_end(&other);
+    client_close(&other);
+    ping(client);
+    answer(&front->logd, 0, BUS(LOG_GROUP_CONTROL), 0);
+    (void) asked(&front->logd, 1, BUS(LOG_GROUP_CONTROL));
+}
+
+TEST_WITH(client, a_consumer_is_attached_after_the_earlier_changes_of_its_connection)
+{
+    struct front *front = client->front;
+    begin(client, CLUSTER_LEVEL_SEVEN);
+    pause_group(client, 1);
+    client_consume(client, 3, 2, "billing", 10, 1000);
+    ping(client);
+    answer(&front->logd, 0, BUS(LOG_GROUP_CONTROL), ERR_OVERLOADED);
+    (void) asked(&front->logd, 1, BUS(LOG_GROUP_CONTROL));
+    ck_assert_uint_eq(front->seen.attaches, 0);
+    answer(&front->logd, 1, BUS(LOG_GROUP_CONTROL), 0);
+    expect(client, BODY(GROUP_CONTROL_OK), 1);
+    expect(client, BODY(CONSUME_OK), 2);
+}
