@@ -192,6 +192,12 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next)
     FAKE(call)->next = next;
 }
 
+void kafka_read_timeout(struct kafka_call *call)
+{
+    int64_t timeout_ms = 0;
+    KAFKA_READ(&call->in, GET(I32, &timeout_ms));
+}
+
 void kafka_prepare_change(struct kafka_call *call, kafka_step_fn *next)
 {
     next(call);
