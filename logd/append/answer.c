@@ -46,14 +46,14 @@ static void timers_encode(struct buf *meta, const struct publish *publish)
         if (left != 0 && exception->record == i) {
             if (exception->error == ERR_DUPLICATE) {
                 timers_tell_repeated(publish->stream, record, exception->offset, exception->ts_us,
-                                     meta);
+                                     true, meta);
             }
             exception++;
             left--;
         } else if (publish->index != 0 && view_next_bytes(&told, &info)) {
             pb_append_bytes(meta, PUBLISH_OK__TIMERS, info);
         } else {
-            timers_tell_repeated(publish->stream, record, offset++, publish->ts_us, meta);
+            timers_tell_repeated(publish->stream, record, offset++, publish->ts_us, false, meta);
         }
     }
 }

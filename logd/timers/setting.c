@@ -47,13 +47,14 @@ static void tell_set(const struct timer_record *timer, uint64_t due_us, uint32_t
 }
 
 void timers_tell_repeated(struct stream *stream, struct span batch, uint64_t offset, uint64_t ts_us,
-                          struct buf *out)
+                          bool is_duplicate, struct buf *out)
 {
     LOCAL_BUF(room);
     LOCAL_BUF(why);
     struct timer_record sent;
     struct timer_record kept;
     uint64_t due_us = TIMER_NEVER;
+    uint32_t change = CHANGE(UNCHANGED);
     int error = timer_record_next(&batch, &why, &sent);
     if (sent.record.is_null) {
         tell_cancelled(stream, sent.record.key, out);
@@ -63,11 +64,14 @@ void timers_tell_repeated(struct stream *stream, struct span batch, uint64_t off
     if (offset < stream->next_offset && !is_gone &&
         stored_timer_read(stream, offset, &room, &why, &kept) == 0) {
         sent = kept;
+        if (!is_duplicate && logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN)) {
+            change = kept.timer.change != 0 ? kept.timer.change : CHANGE(CREATED);
+        }
         due_us = stored_timer_due_us(stream, &kept, offset, stream_wall_us(stream));
     } else if (!is_gone && error == 0 && ts_us != 0 && !timer_is_schedule(&sent.timer)) {
         due_us = timer_record_begin_us(&sent, ts_us);
     }
-    tell_set(&sent, due_us, CHANGE(UNCHANGED), out);
+    tell_set(&sent, due_us, change, out);
 }
 
 /* --- records --- */
@@ -128,6 +132,10 @@ static int put_timer(struct work *self, struct timer_record *sent, bool has_time
         }
     }
     timer_record_stamp(sent, self->date.likely_us, begin_us);
+    bool is_noted = change != CHANGE(CREATED) && self->setting->told != NULL &&
+                    logd_has_level(self->stream->logd, CLUSTER_LEVEL_SEVEN);
+    sent->timer.has_change = is_noted;
+    sent->timer.change = is_noted ? change : 0;
     timer_record_append(sent, self->setting->batch);
     if (self->setting->told != NULL) {
         uint64_t due_us =

@@ -20,8 +20,9 @@ int timers_set(struct stream *stream, struct span batch, const struct timers_set
                const char **ret_detail);
 
 /* Append PublishOk.timers for a batch of one record that was stored before, at this offset and
- * time. Both are 0 if that is not known. */
+ * time. Both are 0 if that is not known. A duplicate ID changes nothing, whereas a repeated
+ * publish gets the first answer, as long as its timer waits. */
 void timers_tell_repeated(struct stream *stream, struct span batch, uint64_t offset, uint64_t ts_us,
-                          struct buf *out);
+                          bool is_duplicate, struct buf *out);
 
 #endif

@@ -35,7 +35,8 @@ enum { HOUR_S = 3600, DAY_S = 86400, YEAR_S = 365 * DAY_S };
 #define IS(info, what)  ck_assert_uint_eq((info).change, RAILGUN__TIMER_INFO__CHANGE__##what)
 
 static uint64_t version = 1;
-static uint64_t next_run = 1; /* the offset of the first one that the test has not seen */
+static uint64_t publish_number; /* for send_one; 0: none */
+static uint64_t next_run = 1;   /* the offset of the first one that the test has not seen */
 
 static void turn(void)
 {
@@ -134,7 +135,8 @@ static uint64_t send_one(struct record_view record)
 {
     LOCAL_BUF(meta);
     LOCAL_BUF(batch);
-    VIEW_WRITE(&meta, log_publish, .tells_timers = true, .deletes = record.is_null,
+    VIEW_WRITE(&meta, log_publish, .producer = publish_number != 0, .number = publish_number,
+               .tells_timers = true, .deletes = record.is_null,
                WITH_MESSAGE(expect, expect, .cancels_timer = record.is_null));
     return send_with(RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, RIG_STREAM, buf_span(&meta),
                      VIEW_WRITE(&batch, record_batch, .records_view = &record));
@@ -429,6 +431,26 @@ TEST(timers_with_a_schedule_fire_only_the_newest_missed_run)
     pass(30);
     FIRED("a");
     ck_assert_uint_eq(due_us(SET("c", EVERY(DAY_S), .not_before_us = AT(7)), 0), AT(4 * DAY_S + 7));
+}
+
+TEST(timers_give_a_repeated_set_its_first_answer_at_the_next_leader)
+{
+    begin();
+    for (unsigned attempt = 0; attempt < 2; attempt++) {
+        publish_number = 1;
+        IS(SET("a", EVERY(60), .payload = span_of("1")), CREATED);
+        fail_over(0);
+        settle();
+    }
+    for (unsigned attempt = 0; attempt < 2; attempt++) {
+        publish_number = 2;
+        IS(SET("a", EVERY(60), .payload = span_of("2"), .id = span_of("x")), MOVED);
+        fail_over(0);
+        settle();
+    }
+    publish_number = 3;
+    IS(SET("a", EVERY(60), .payload = span_of("2"), .id = span_of("x")), UNCHANGED);
+    ck_assert_uint_eq(LED->next_offset, 3);
 }
 
 TEST(timers_with_a_schedule_keep_their_next_run_when_set_again)
