@@ -162,14 +162,16 @@ static void start_thread(struct workers *self)
     pthread_t *thread = &self->threads[self->started];
     struct buf problem = {0};
     unsigned spare = self->started == 0 ? 1 : THREADS_DAEMON;
-    if (threads_are_allowed(1 + spare, &problem) &&
-        thread_start_masked(thread, thread_main, self) == 0) {
+    bool is_allowed = threads_are_allowed(1 + spare, &problem);
+    lock(self); /* the thread takes no work before it has its name */
+    if (is_allowed && thread_start_masked(thread, thread_main, self) == 0) {
         char name[32];
         (void) snprintf(name, sizeof(name), "%.12s-%u", self->options.name, ++self->started);
         (void) pthread_setname_np(*thread, name); /* it is only for people */
     } else {
         self->retry_in = RETRY_WORKS;
     }
+    unlock(self);
     buf_release(&problem);
 }
 
