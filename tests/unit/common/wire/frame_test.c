@@ -145,7 +145,7 @@ TEST(exactly_the_bodies_of_the_protocol_are_known)
             protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, number);
         bool is_body = known != NULL && known->type == PROTOBUF_C_TYPE_MESSAGE;
         int result = frame_parse(buf_span(&out), &view);
-        if (number <= 2) {
+        if (known != NULL && !is_body) { /* channel, corr and timeout_ms are numbers */
             ck_assert_int_eq(result, ERR_PROTOCOL);
         } else {
             ck_assert_int_eq(result, 0);
@@ -157,6 +157,22 @@ TEST(exactly_the_bodies_of_the_protocol_are_known)
         ck_assert_int_eq(frame_parse(buf_span(&out), &view), is_body ? ERR_PROTOCOL : 0);
         buf_release(&out);
     }
+}
+
+TEST(a_timeout_is_read_as_it_was_written_also_by_protobuf)
+{
+    LOCAL_BUF(out);
+    struct frame_view view;
+    uint32_t timeout_ms = 0;
+    frame_append_timed(&out, UINT32_MAX, UINT64_MAX, UINT32_MAX, RAILGUN__FRAME__BODY_DELETE,
+                       span_of(""));
+    struct span bytes = span_after(buf_span(&out), FRAME_PREFIX_SIZE);
+    ck_assert_int_eq(frame_parse_timed(bytes, &view, &timeout_ms), 0);
+    ck_assert_uint_eq(timeout_ms, UINT32_MAX);
+    ck_assert_uint_eq(view.field, RAILGUN__FRAME__BODY_DELETE);
+    Railgun__Frame *frame = railgun__frame__unpack(NULL, bytes.size, bytes.data);
+    ck_assert_uint_eq(frame->timeout_ms, UINT32_MAX);
+    railgun__frame__free_unpacked(frame, NULL);
 }
 
 TEST(the_last_known_body_counts_and_newer_fields_are_skipped)
