@@ -55,7 +55,9 @@ def faults_at(message: Message, nth: int, layout: Layout, has_undo: bool) -> lis
     asks_work = KINDS[message.kind] == "request" and not is_progress
     # A leader has written the entry, and no follower has it yet.
     proposes = is_raft and nth == 1 and message.sender in leaders
-    can_replace = layout.replicas > 1 or not message.receiver.startswith("logd")
+    # Can another node stand in for the receiver? A logd asks only the raftd of its own node.
+    is_to_logd = message.receiver.startswith("logd")
+    can_replace = layout.replicas > 1 if is_to_logd else not message.sender.startswith("logd")
     is_stored = message.sender.startswith(("logd", "raftd"))
     wanted = {
         "cut": not is_raft or nth == 1,

@@ -11,6 +11,7 @@ from ..scene import EVERY, Case, Scene, batch, operation
 from .records import FIRST, HOUR_MS, payloads, payloads_in
 
 ONE = {"first": 1, "last": 1}
+NOT_DELIVERED = 405
 ALREADY = 201  # tells of no failure: the message is acknowledged
 
 
@@ -110,8 +111,11 @@ def reject(scene: Scene) -> Case:
 
 @operation("extend")
 def extend(scene: Scene) -> Case:
+    """A crash can undo a delivery that the log does not have yet. The message then comes again."""
     take_first(scene.client, filled_group(scene, ack_wait_ms=HOUR_MS))
-    return Case(lambda: problems(scene.client.ask("extend", 1, ranges=ONE)), [])
+    return Case(
+        lambda: set(problems(scene.client.ask("extend", 1, ranges=ONE))) - {NOT_DELIVERED}, set()
+    )
 
 
 @operation("cancel")

@@ -80,6 +80,7 @@ def drain_node(scene: Scene) -> Case:
         True,
         lambda node: number in drained(node),
         True,
+        lags=True,
     )
 
 
@@ -93,6 +94,7 @@ def undrain_node(scene: Scene) -> Case:
         True,
         lambda node: number in drained(node),
         False,
+        lags=True,
     )
 
 

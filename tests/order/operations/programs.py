@@ -5,7 +5,7 @@ from typing import Any
 from ..cluster import FAR
 from ..scene import Case, Scene, operation
 from .catalog import existing
-from .groups import filled_group, numbers
+from .groups import filled_group
 from .records import payloads
 
 
@@ -49,10 +49,7 @@ def adminctl_publish(scene: Scene) -> Case:
 
 @operation()
 def adminctl_consume(scene: Scene) -> Case:
-    group = filled_group(scene)
-    return Case(
-        lambda: [each["offset"] for each in adminctl(scene, f"consume {scene.name} -g g -n 1")],
-        [1],
-        numbers(group, "floor"),
-        [1],
-    )
+    """Its acknowledgement has no `sync`, so a crash may undo it."""
+    filled_group(scene)
+    line = f"consume {scene.name} -g g -n 1"
+    return Case(lambda: [each["offset"] for each in adminctl(scene, line)], [1])
