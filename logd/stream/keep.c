@@ -2,6 +2,7 @@
  * consumer, nor let a client be refused for long because of kept records. */
 #include "logd/stream/keep.h"
 
+#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/ranges.h"
 #include "common/gateways/amqp_names.h"
@@ -331,8 +332,11 @@ uint64_t keep_unkept_end(struct stream *stream, uint64_t from)
     }
     LIST_EACH (const struct outbox_target, target, &stream->outbox.targets, node) {
         LIST_EACH (const struct outbox_output, output, &target->outputs, node) {
-            if (output->last >= from && (output->first < stream->first_offset ||
-                                         offset_set_has(removal_logged(stream), output->first))) {
+            bool is_gone = output->first < stream->first_offset ||
+                           offset_set_has(removal_logged(stream), output->first);
+            /* A deleted target would stop the copy for its whole grace period. */
+            if (is_gone && output->last >= max_u64(from, 1) &&
+                target->progress.error != ERR_STREAM_DELETED) {
                 return UINT64_MAX;
             }
         }
