@@ -238,10 +238,10 @@ amqp-frameworks: ## kill nodes under Celery, Spring AMQP, NestJS and Symfony: SE
 amqp-move: ## follow the manual's move from a real RabbitMQ, while Celery works (needs micromamba)
 	@sh tests/lib/deps.sh check && $(BUILD_NOW) programs
 	@/usr/bin/python3 -B tests/gateways/amqp_move.py $(B)
-JUDGED := laws beside_kafka beside_nats beside_rabbit
+JUDGED := laws order beside_kafka beside_nats beside_rabbit
 LISTS  ?= $(filter-out $(NOT_LISTS),$(basename $(notdir $(sort $(wildcard tests/planted/*.txt)))))
 planted: ## plant each known bug and let the tests find it (LISTS=history: only of that list; PLANTED=n,m: only those)
-	@$(BUILD_NOW) all $(B)/tests/machine.so $(if $(filter-out $(JUDGED),$(LISTS)),$(SYSTEM_BIN) $(UNIT_BINS) $(B)/tests/sim/sim $(B)/sdk/python)
+	@$(BUILD_NOW) all $(B)/tests/machine.so $(B)/tests/injector.so $(if $(filter-out $(JUDGED),$(LISTS)),$(SYSTEM_BIN) $(UNIT_BINS) $(B)/tests/sim/sim $(B)/sdk/python)
 	@BUG=$(PLANTED) PLANT_CC="$(CC) $(subst ",\",$(CFLAGS_ALL))" PLANT_LINK="$(LINK_TEST)" \
 	    PLANT_LIBRARIES="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" \
 	    python3 tests/planted/planted.py '$(LISTS)' $(B)

@@ -14,8 +14,8 @@ asan-faults     test T='system/faults system/store' BUILD=asan SEED=$FIRST
 asan-system     test T='$other_system_tests tls' BUILD=asan SEED=$FIRST
 asan-gateways   test T=gateways BUILD=asan LIBRDKAFKA=bundled SEED=$FIRST
 threads         unit BUILD=tsan SEED=$FIRST
-planted         planted NOT_LISTS='laws beside_kafka beside_nats beside_rabbit' BUILD=debug SEED=1 FIRST=1
-planted-judges  planted LISTS='laws beside_kafka beside_nats beside_rabbit' SEED=1 FIRST=1
+planted         planted NOT_LISTS='laws order beside_kafka beside_nats beside_rabbit' BUILD=debug SEED=1 FIRST=1
+planted-judges  planted LISTS='laws order beside_kafka beside_nats beside_rabbit' SEED=1 FIRST=1
 packages        check-deb
 packages        compat
 packages        kafka-move
@@ -49,7 +49,7 @@ mirror-storms   mirror-storms
 timer-storms    timer-storms
 amqp-storms     amqp-storms BUILD=debug
 laws            laws SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
-order           order BUILD=release
+order           order
 going-back      laws SEED=$FIRST EARLIER=f499b275 KEEP_GOING=1
 beside-kafka    beside-kafka SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
 beside-nats     beside-nats SEED=$FIRST MINUTES=${MINUTES:-30}
