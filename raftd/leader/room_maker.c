@@ -173,7 +173,13 @@ static void on_retry_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
-#define AT_LIMIT "a limit or a quota is reached"
+/* No stream ends for a request that has expired or is superseded; retry_propose refuses it. */
+static void retry_reserve(struct retry *self, const struct choice *choice)
+{
+    if (changes_check(raftd_changes(self->maker->raftd), self->ticket) == 0) {
+        reserve(choice, &self->log_groups, "a limit or a quota is reached");
+    }
+}
 
 /* If no stream may end after all, the command is refused again, and then answered. */
 static void on_reports(void *ud, const struct reports *reports)
@@ -185,7 +191,7 @@ static void on_reports(void *ud, const struct reports *reports)
     }
     struct choice choice;
     choose_for(retry->maker, buf_span(&retry->command), &choice);
-    reserve(&choice, &retry->log_groups, AT_LIMIT);
+    retry_reserve(retry, &choice);
     hash64_destroy(&choice.room.chosen);
     retry_propose(retry);
 }
@@ -207,7 +213,7 @@ bool room_maker_take(struct room_maker *self, uint64_t ticket, struct span comma
         if (needs_reports(self, choice.room.chosen)) {
             survey_ask(raftd_survey(self->raftd), on_reports, retry);
         } else {
-            reserve(&choice, &retry->log_groups, AT_LIMIT);
+            retry_reserve(retry, &choice);
             list_push_back(&self->retries, &retry->link);
             loop_timer_start(self->loop, &self->retry_timer, 0);
         }

@@ -135,8 +135,11 @@ static void refuse_empty(const struct check *check)
 static void on_old_listed(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct check *check = ud;
-    if (outcome == BUS_OK && reply->status == 0 &&
-        tier_list_ok_view(reply->meta).objects.count == 0) {
+    int error = changes_check(raftd_changes(check->raftd), check->ticket);
+    if (error != 0) {
+        handle_refuse(check->raftd, check->ticket, error, NULL);
+    } else if (outcome == BUS_OK && reply->status == 0 &&
+               tier_list_ok_view(reply->meta).objects.count == 0) {
         save(check, true);
     } else {
         refuse_empty(check);
