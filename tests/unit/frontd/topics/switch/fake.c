@@ -372,6 +372,13 @@ void responses_undelivered(struct responses *self, unsigned origin, uint64_t req
     fake.undelivered_request = request;
 }
 
+/* Tests feign the wait for the first catalogue with fake.exchange_error. */
+bool catalog_is_known(const struct catalog *self)
+{
+    (void) self;
+    return true;
+}
+
 int exchanges_ref(struct exchanges *self, struct span namespace_, struct span name,
                   struct exchange **ret_exchange)
 {
