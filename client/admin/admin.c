@@ -352,7 +352,8 @@ static bool timers_have_ids(struct timers_view request)
 int admin_ask_timers(struct rg_client *client, struct call *call)
 {
     struct span body = buf_span(&call->body);
-    return !repeat_is_harmless(repeat_of_frame(call->field, body)) && timers_have_ids(timers_view(body))
+    return !repeat_is_harmless(repeat_of_frame(call->field, body)) &&
+                   timers_have_ids(timers_view(body))
                ? call_ask_with_id(client, call, RAILGUN__FRAME__BODY_TIMERS_OK)
                : call_ask(client, call, RAILGUN__FRAME__BODY_TIMERS_OK);
 }

@@ -26,8 +26,8 @@ static inline int admin_check(struct rg_client *client, const char *function, bo
 /* Send a request, for example a Railgun__Purge, and unpack its answer: ADMIN_ASK(client, PURGE,
  * &purge, &purge_ok). Free the answer with SCAN_FREE in any case. Returns 0, or an error, noted for
  * rg_last_error. */
-#define ADMIN_ASK(client, NAME, request, ret_ok)                                       \
-    admin_ask((client), RAILGUN__FRAME__BODY_##NAME, &(request)->base,               \
+#define ADMIN_ASK(client, NAME, request, ret_ok)                                                   \
+    admin_ask((client), RAILGUN__FRAME__BODY_##NAME, &(request)->base,                             \
               RAILGUN__FRAME__BODY_##NAME##_OK, (ProtobufCMessage **) (void *) (ret_ok))
 int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *request,
               uint32_t ok_field, ProtobufCMessage **ret_ok);

@@ -100,8 +100,8 @@ struct call {
     uint32_t field;
     struct buf body;
     struct deadline deadline;
-    bool may_repeat; /* the request may be sent again on the next connection */
-    bool is_sent;    /* the request was sent on this connection */
+    bool may_repeat;  /* the request may be sent again on the next connection */
+    bool is_sent;     /* the request was sent on this connection */
     bool may_be_done; /* it is a change, and the answer to an earlier attempt was lost */
     bool is_open;
     int result;

@@ -49,7 +49,8 @@ static void call_send(struct rg_client *client, struct call *call)
 static void call_on_due(struct rg_client *client, struct deadline *due)
 {
     struct call *call = LIST_ENTRY(due, struct call, deadline);
-    call_finish(client, call, call->is_sent || call->may_be_done ? ERR_TIMEOUT : ERR_CLOSED, 0, (struct slice){0});
+    call_finish(client, call, call->is_sent || call->may_be_done ? ERR_TIMEOUT : ERR_CLOSED, 0,
+                (struct slice){0});
 }
 
 void call_await(struct rg_client *client, struct call *call, uint64_t corr, uint64_t deadline_us)
@@ -180,7 +181,8 @@ static int call_ask_until(struct rg_client *client, struct call *call, uint32_t 
                 (void) snprintf(refusal, sizeof(refusal), "%s", rg_last_error(client));
             }
         } while (call_outwaits(call, result) &&
-                 call_pause_for_retry(client, deadline_us - 2 * call_margin_us(client, call), &pause_us));
+                 call_pause_for_retry(client, deadline_us - 2 * call_margin_us(client, call),
+                                      &pause_us));
     }
     if (call->may_be_done && is_passing(result)) {
         call->ret_field = 0; /* the last answer is not the result */

@@ -89,12 +89,12 @@ struct conn {
     uint64_t inbound_bytes; /* bytes of this connection in the set's inbound_bytes */
 
     uint64_t opened_ms;
-    uint64_t received_ms; /* time of the last input */
+    uint64_t received_ms;    /* time of the last input */
     uint64_t input_since_ms; /* see conn_input_since_ms */
-    uint64_t read_ms; /* of the last read; unlike received_ms, nothing else renews it */
+    uint64_t read_ms;        /* of the last read; unlike received_ms, nothing else renews it */
     struct conn_backlog backlog;
-    uint64_t sent_ms;     /* time of the last output */
-    uint64_t broken_ms;   /* with `is_broken`: since when */
+    uint64_t sent_ms;   /* time of the last output */
+    uint64_t broken_ms; /* with `is_broken`: since when */
     uint64_t heartbeat_ms;
     uint64_t patience_ms; /* see conn_allow_silence */
     struct wheel_timer timer;

@@ -57,11 +57,11 @@ struct fake {
     uint64_t credit;     /* the credit on this channel, minus the delivered messages */
     /* acks that all connections have sent (n: nack, s: sync ack): "1-5 n7-7 s9-9 " */
     struct buf ack_log;
-    uint64_t last_corr;    /* the `corr` of the last frame that asks for an answer */
+    uint64_t last_corr;       /* the `corr` of the last frame that asks for an answer */
     uint32_t last_timeout_ms; /* of the last frame */
-    struct buf es_log;     /* the log of ephemeral messages, see fake_es.h */
-    uint64_t es_messages;  /* number of published ephemeral messages */
-    struct buf stream_log; /* for each publish, its stream and number of records: "a:3 " */
+    struct buf es_log;        /* the log of ephemeral messages, see fake_es.h */
+    uint64_t es_messages;     /* number of published ephemeral messages */
+    struct buf stream_log;    /* for each publish, its stream and number of records: "a:3 " */
 };
 
 struct fake *fake_new(void);
