@@ -62,7 +62,7 @@ struct bus_message {
     bool held;
 };
 
-/* The clock of deadlines. Unlike loop_now_ms, it runs during a turn and while the machine sleeps. */
+/* The clock of deadlines. Unlike loop_now_ms, it runs in a turn and while the machine sleeps. */
 uint64_t bus_clock_ms(void);
 /* These take bus_message.deadline_ms. */
 bool bus_deadline_has_passed(uint64_t deadline_ms);

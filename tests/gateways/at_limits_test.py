@@ -240,7 +240,7 @@ def test_the_dead_letter_of_the_largest_message_arrives(_: Node) -> None:
         for queue in "wide", "narrow":
             route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{queue}.dead"}
             wire.declare(f"{queue}.dead")
-            wire.declare(queue, **route, **{"x-message-ttl": 1})
+            wire.declare(queue, (), **route, **{"x-message-ttl": 1})
             for name in (queue, f"{queue}.dead") if queue == "narrow" else ():
                 node.adminctl("stream", "set", name, "--record-max", "1K")
             reader.consume(f"{queue}.dead", no_ack=True)
