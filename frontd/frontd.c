@@ -465,6 +465,7 @@ static void frontd_stop(void *ud)
     conn_set_destroy(&self->conns);
     ports_destroy(&self->ports);
     topics_destroy(self);
+    lines_stop(self->lines);
     to_raftd_destroy(&self->raftd);
     leaders_destroy(&self->leaders);
     ends_forget_all(self);

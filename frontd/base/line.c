@@ -124,7 +124,7 @@ static bool is_over(const struct request *request)
 {
     const struct upstream *target = request->repeat.line->target;
     return now_of(request) >= request->deadline_ms || request->repeat.is_overtaken ||
-           has_lost_client(request) ||
+           request->repeat.line->is_closed || has_lost_client(request) ||
            (request->skips_absent && target != NULL && !upstream_is_near(target, LINE_RETURN_MS));
 }
 
@@ -220,7 +220,7 @@ static void finish_meta(struct request *request)
     const struct request_repeat *repeat = &request->repeat;
     const struct line *line = repeat->line;
     const struct request *oldest = LIST_PEEK(&line->numbered, struct request, repeat.of_numbered);
-    uint64_t origin = lines_of(request)->origin;
+    uint64_t origin = line->origin != 0 ? line->origin : lines_of(request)->origin;
     struct buf *meta = &request->meta;
     meta->size = repeat->meta_size;
     if (is_publish(request)) {
@@ -378,6 +378,9 @@ static void leave_line(struct request *request, bool has_succeeded)
     request->is_held = request->is_kept = false;
     slice_release(&request->body);
     buf_reset(&request->meta);
+    if (line->is_closed) {
+        look_at(lines_of(request), line, now_of(request)); /* it may be idle now */
+    }
     if (!was_blocker) {
         return;
     }
@@ -413,11 +416,12 @@ static void finish_with_reply(struct request *request, const struct bus_message 
 {
     int status = reply->status;
     bool is_unsure = is_change(request) && request->repeat.may_have_acted;
+    bool is_unchecked = /* the daemon may not have looked for an earlier attempt */
+        status == ERR_NO_QUORUM || status == ERR_OVERLOADED || status == ERR_NOT_DELIVERED;
     if (status == ERR_SUPERSEDED) {
         finish_refused(request, ERR_NO_QUORUM, span_of(err_text(status)));
     } else if (status == ERR_NOT_LEADER || status == ERR_GOING_AWAY ||
-               (status == ERR_TIMEOUT && !is_change(request)) ||
-               (is_unsure && (status == ERR_NO_QUORUM || status == ERR_OVERLOADED))) {
+               (status == ERR_TIMEOUT && !is_change(request)) || (is_unsure && is_unchecked)) {
         finish_refused(request, is_unsure ? ERR_TIMEOUT : ERR_NO_QUORUM,
                        error_view(reply->meta).detail);
     } else {
@@ -470,18 +474,19 @@ static void renew(struct request *request)
     request->arrived_ms = now_of(request);
 }
 
-/* Another attempt may get another answer. A publish that meets a full queue is refused at once,
- * because its client must slow down. */
-static bool is_temporary(const struct request *request, int status)
+/* Another attempt may get another answer. A publish or a consumer's transaction that meets a full
+ * queue is refused at once, because its client must slow down. */
+static bool is_temporary(const struct request *request, const struct bus_message *reply)
 {
-    switch (status) {
+    switch (reply->status) {
     case ERR_NOT_LEADER:
     case ERR_GOING_AWAY:
         return true;
     case ERR_OVERLOADED:
-        return !is_publish(request);
-    case ERR_TIMEOUT:
-        return !is_publish(request) && request->repeat.is_repeatable;
+        return !is_publish(request) && request->type != RAILGUN__BUS_TYPE__BUS_LOG_TXN;
+    case ERR_TIMEOUT: /* about a stream, logd says whether a repeat can learn more */
+        return request->repeat.is_repeatable &&
+               (request->subject == 0 || error_view(reply->meta).retry_after_ms != 0);
     case ERR_SUPERSEDED:
         return request->session != NULL && lines_of(request)->is_awaited(request);
     default:
@@ -493,7 +498,7 @@ static void on_reply(struct request *request, const struct bus_message *reply)
 {
     struct request_repeat *repeat = &request->repeat;
     struct line *line = repeat->line;
-    if (reply->status == 0 || !is_temporary(request, reply->status) || is_over(request)) {
+    if (reply->status == 0 || !is_temporary(request, reply) || is_over(request)) {
         finish_with_reply(request, reply);
         return;
     }
@@ -553,6 +558,12 @@ static void look_at_line(struct lines *self, struct line *line, struct list *ove
     }
 }
 
+static void line_free(struct line *self)
+{
+    line_release(self);
+    mem_free(self);
+}
+
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct lines *self = ud;
@@ -562,7 +573,11 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     list_take_all(&due, &self->busy);
     list_init(&over);
     LIST_POP_EACH (struct line, line, &due, of_busy) {
-        look_at_line(self, line, &over);
+        if (line->is_closed && line_is_idle(line)) {
+            line_free(line);
+        } else {
+            look_at_line(self, line, &over);
+        }
     }
     LIST_POP_EACH (struct request, request, &over, of_queue) {
         give_up(request);
@@ -600,6 +615,32 @@ void line_release(struct line *self)
 bool line_is_idle(const struct line *self)
 {
     return list_is_empty(&self->requests);
+}
+
+struct line *line_new(struct upstream *target)
+{
+    struct line *self = MEM_NEW(struct line);
+    line_init(self, target);
+    self->origin = entropy_u64() | 1;
+    return self;
+}
+
+void line_close(struct lines *lines, struct line **self)
+{
+    if (*self != NULL) {
+        (*self)->is_closed = true;
+        look_at(lines, *self, loop_now_ms(lines->frontd->loop));
+        *self = NULL;
+    }
+}
+
+void lines_stop(struct lines *self)
+{
+    LIST_EACH (struct line, line, &self->busy, of_busy) {
+        if (line->is_closed) {
+            line_free(line);
+        }
+    }
 }
 
 struct lines *lines_new(struct frontd *frontd, lines_is_awaited_fn *is_awaited)

@@ -27,9 +27,11 @@ struct line {
     struct upstream *target; /* NULL: it is not known */
     uint64_t term;           /* of the newest known leader; 0: the target is not elected */
     /* Only for line.c: */
-    struct list requests;    /* in the order of sending */
-    struct list numbered;    /* those that have a number, in the order of their numbers */
-    struct list of_busy;     /* linked while some requests are not at the daemon */
+    struct list requests; /* in the order of sending */
+    struct list numbered; /* those that have a number, in the order of their numbers */
+    struct list of_busy;  /* linked while some requests are not at the daemon */
+    uint64_t origin;      /* 0: that of the frontd */
+    bool is_closed;
     struct hash64 *blockers; /* by client: the change for which its later requests wait; or NULL */
 };
 
@@ -38,6 +40,8 @@ typedef bool lines_is_awaited_fn(const struct request *request);
 
 /* What all lines of a frontd share. */
 struct lines *lines_new(struct frontd *frontd, lines_is_awaited_fn *is_awaited);
+/* Free the closed lines. Call it when the bus and all sessions are closed. */
+void lines_stop(struct lines *self);
 /* The catalogue has changed. `has_stamps`: it has level 7, so all daemons recognise repeats. */
 void lines_follow_catalog(struct lines *self, uint64_t revision, bool has_stamps);
 /* A session with a daemon has ended: queue its requests for the next session, in their order. */
@@ -51,6 +55,11 @@ void line_init(struct line *self, struct upstream *target);
 /* End the open requests with BUS_FAILED or BUS_UNKNOWN. */
 void line_release(struct line *self);
 bool line_is_idle(const struct line *self);
+
+/* A line with stamps of its own, so that it may lead to the same log as another line. */
+struct line *line_new(struct upstream *target);
+/* Repeat nothing more, and free the line when its last request has ended. Accepts NULL. */
+void line_close(struct lines *lines, struct line **self);
 
 /* Send to this daemon from now on; NULL: let the requests wait. The new target also gets the
  * requests that the former one has not answered. */

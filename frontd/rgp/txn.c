@@ -1,6 +1,5 @@
 /* txn: transactions. Checks each target as for a publish, and passes the frame on to the logd that
- * leads the source. That one checks the records. A transaction is never sent twice. Also handles
- * Transact. */
+ * leads the source. That one checks the records. Also handles Transact. */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
@@ -82,7 +81,7 @@ static int find_channel(struct session *self, const struct frame_view *view,
                             "the stream's leader was lost: what was delivered before comes again");
     }
     *ret_channel = channel;
-    return upstream_has_session_room(channel->logd) ? 0 : ERR_AGAIN;
+    return upstream_has_room(channel->logd) ? 0 : ERR_AGAIN;
 }
 
 /* Find the stream of leased messages, and append their group. */
@@ -102,6 +101,43 @@ static int find_source(struct session *self, const struct frame_view *view, cons
         result = to_logd_admit(self, view, *ret_stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     }
     return result;
+}
+
+/* A transaction that can be repeated leaves its inputs in the ledger until it ends, so that the
+ * consumer still has them at the next leader. */
+static bool holds_inputs(const struct frontd *frontd)
+{
+    return catalog_has_level(frontd->catalog, CLUSTER_LEVEL_SEVEN);
+}
+
+/* `keep` has the Txn with only its inputs, if the ledger still holds them. */
+static void commit_done(struct request *request, enum bus_outcome outcome,
+                        const struct bus_message *reply)
+{
+    session_pass_answer(request, outcome, reply);
+    struct channel *channel = channels_find(request->frontd->channels, request->consumer);
+    if (channel == NULL || request->keep.size == 0) {
+        return;
+    }
+    ledger_commit(&channel->comeback.ledger, txn_view(buf_span(&request->keep)).ranges);
+    if (outcome != BUS_OK && channel->comeback.is_keeping) {
+        comeback_give_up(channel); /* its claim names the inputs, which must come again */
+    }
+}
+
+static void commit_send(struct channel *channel, struct request *request, const struct txn *txn,
+                        struct bus_outgoing *out)
+{
+    if (holds_inputs(request->frontd)) {
+        VIEW_WRITE(&request->keep, txn, .ranges = txn->ranges);
+    } else {
+        ledger_commit(&channel->comeback.ledger, txn->ranges);
+    }
+    out->type = RAILGUN__BUS_TYPE__BUS_LOG_TXN;
+    out->subject = request->consumer = channel->consumer;
+    request->done = commit_done;
+    channel->txns = channel->txns != NULL ? channel->txns : line_new(channel->logd);
+    line_ask(channel->txns, request, out, 0);
 }
 
 static int txn_pass(struct session *self, const struct frame_view *view, struct payload *owner,
@@ -135,13 +171,9 @@ static int txn_pass(struct session *self, const struct frame_view *view, struct 
     if (channel == NULL) {
         out.type = RAILGUN__BUS_TYPE__BUS_LOG_TXN_LEASED;
         to_logd_send(frontd->logd, request, source, &out, 0);
-        return 0;
+    } else {
+        commit_send(channel, request, txn, &out);
     }
-    ledger_commit(&channel->comeback.ledger, txn->ranges);
-    out.type = RAILGUN__BUS_TYPE__BUS_LOG_TXN;
-    out.subject = request->consumer = channel->consumer;
-    request->is_session_bound = true;
-    upstream_ask(channel->logd, request, &out, frontd->settings->request_timeout_ms);
     return 0;
 }
 

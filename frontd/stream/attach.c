@@ -150,6 +150,9 @@ static void attach_opened(struct channel *channel, struct span meta)
         channel->corr = 0;
     }
     sm_move(&channel->sm, CHANNEL_OPEN);
+    if (channel->txns != NULL) { /* even a new member can tell whether they have committed */
+        line_aim(channel->txns, channel->logd, 0);
+    }
     channel_touch(channel);
     channel_tell_leaving(channel);
     comeback_end(channel, meta, is_first);

@@ -138,6 +138,7 @@ void channel_remove(struct channel *self)
     sm_move(&self->sm, CHANNEL_GONE);
     pull_finish(self, (struct span){0});
     deferred_release(self);
+    line_close(session->frontd->lines, &self->txns);
     session_corr_close(session, self->leave_corr);
     if (self->leave_corr != 0 && !session->is_dead) {
         session_send(session, self->number, self->leave_corr, RAILGUN__FRAME__BODY_CANCEL_OK,
@@ -307,6 +308,11 @@ static void channels_retry_fire(struct wheel_timer *timer, void *ud)
 static void channel_lose(struct channel *self)
 {
     self->logd = NULL;
+    if (self->txns != NULL && self->sm.state != CHANNEL_CLOSING && comeback_may_keep(self)) {
+        line_aim(self->txns, NULL, 0); /* until it is attached again */
+    } else {
+        line_close(self->session->frontd->lines, &self->txns);
+    }
     if (self->is_ephemeral && self->sm.state == CHANNEL_OPEN) {
         memory_group_lost(self);
     } else if (self->sm.state == CHANNEL_OPEN ||

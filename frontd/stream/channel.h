@@ -75,6 +75,7 @@ enum channel_state {
     CHANNEL_STATE_COUNT,
 };
 
+struct line;
 struct upstream;
 
 struct channel {
@@ -92,6 +93,7 @@ struct channel {
     struct credit credit;
     struct comeback comeback;
     struct deferred deferred;
+    struct line *txns;      /* its open transactions; NULL until it has one */
     struct pull *pull;      /* the open Pull; NULL: none */
     uint64_t since_ms;      /* time of Consume, or when the member was lost */
     uint64_t log_group;     /* log group of the stream; 0: not attached yet */

@@ -106,11 +106,16 @@ void comeback_sync_refused(struct channel *channel)
     }
 }
 
+bool comeback_may_keep(const struct channel *channel)
+{
+    return channel->comeback.token != 0 && ledger_is_sure(&channel->comeback.ledger);
+}
+
 void comeback_begin(struct channel *channel)
 {
     struct comeback *self = &channel->comeback;
     self->is_back = true;
-    self->is_keeping = self->token != 0 && ledger_is_sure(&self->ledger);
+    self->is_keeping = comeback_may_keep(channel);
     if (!self->is_keeping) {
         comeback_give_up(channel);
     }

@@ -46,6 +46,8 @@ void comeback_append(const struct channel *channel, struct span group_spec, stru
 /* How long the member may be away, now that this frontd sends its client away. */
 uint32_t comeback_return_ms(const struct channel *channel);
 
+/* Can the consumer try to keep its messages? */
+bool comeback_may_keep(const struct channel *channel);
 /* The channel has lost its member. Each of these three may cancel and remove the channel. */
 void comeback_begin(struct channel *channel);
 /* Take its messages back. */

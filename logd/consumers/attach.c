@@ -4,6 +4,7 @@
  * position in the same way. */
 
 #include "common/wire/mode.h"
+#include "common/wire/stamp.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/bypassed.h"
 #include "logd/group/counts.h"
@@ -58,6 +59,7 @@ static struct member *attach_member(struct groups *self, struct attach *attach,
         member = member_new(self, hosted, span_of(attach->name));
     }
     member_link(member, attach->link, attach->ask.consumer, &attach->address);
+    member->away.frontd = bus_link_epoch(attach->link);
     if (!*ret_is_kept || attach->ask.is_new_channel) {
         away_set_token(member, attach->ask.return_ms);
     }
@@ -361,10 +363,14 @@ int groups_open(struct groups *self, const struct bus_message *message, const st
 }
 
 /* frontd asks again if an answer comes late. It has dropped what the earlier member was sent. */
-static void attach_remove_earlier(struct groups *self, struct bus_link *link, uint64_t consumer,
-                                  uint64_t token)
+static void attach_remove_earlier(const struct request *request, uint64_t token)
 {
-    struct member *earlier = members_find(logd_members(stream_logd(self->stream)), link, consumer);
+    struct groups *self = request->groups;
+    uint64_t consumer = ((const struct log_attach_view *) request->fields)->consumer;
+    if (stamp_read(request->message->meta).again) {
+        aways_drop_unknown(self, bus_link_epoch(request->link), consumer, token);
+    }
+    struct member *earlier = members_find(logd_members(request->logd), request->link, consumer);
     if (earlier == NULL || earlier->groups != self) {
         return;
     }
@@ -392,7 +398,7 @@ void groups_handle_attach(const struct request *request)
         groups_refuse(self, request->message->ticket, error, detail);
         return;
     }
-    attach_remove_earlier(self, request->link, ask->consumer, comeback_view(ask->comeback).token);
+    attach_remove_earlier(request, comeback_view(ask->comeback).token);
     struct hosted *hosted = groups_find(self, ask->group_id);
     bool is_newer = hosted == NULL;
     if (hosted != NULL && ask->has_spec && ask->revision >= hosted->spec_revision) {

@@ -212,6 +212,17 @@ void away_begin(struct member *member)
     groups_touched(member->groups, member->hosted);
 }
 
+void aways_drop_unknown(struct groups *self, uint64_t frontd, uint64_t consumer, uint64_t token)
+{
+    LIST_EACH (struct member, member, &self->aways.members, away.node) {
+        if (member->away.frontd == frontd && member->key.consumer == consumer &&
+            member->token != token) {
+            member_destroy(&member, false);
+            return;
+        }
+    }
+}
+
 void away_forget(struct member *member)
 {
     absence_end(member);

@@ -31,6 +31,7 @@ struct aways {
 struct away {
     struct list node;
     uint32_t return_ms; /* how long it may be away */
+    uint64_t frontd;    /* the epoch of the frontd that attached it last */
     uint64_t since_ms;
     uint64_t unsure_end;  /* as in struct group_return */
     bool is_awaited;      /* its group delivers nothing */
@@ -60,6 +61,9 @@ void away_begin(struct member *member);
 /* Returns the member to which this consumer returns, without a link; NULL: it needs a new one. */
 struct member *away_return(struct groups *self, struct hosted *hosted,
                            const struct comeback_view *comeback);
+/* frontd repeats an attach whose answer it has missed. Destroy the member that the earlier attempt
+ * has made: nobody knows its token. `token` is the one that the consumer knows. */
+void aways_drop_unknown(struct groups *self, uint64_t frontd, uint64_t consumer, uint64_t token);
 /* The member is about to leave its group. */
 void away_forget(struct member *member);
 

@@ -632,6 +632,7 @@ static bool fake_leaves_to_test(struct fake *fake, const struct bus_message *mes
     if (!fake->is_manual || (!is_publish && message->type != RAILGUN__BUS_TYPE__BUS_LOG_PURGE &&
                              message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL &&
                              message->type != RAILGUN__BUS_TYPE__BUS_LOG_ACK &&
+                             message->type != RAILGUN__BUS_TYPE__BUS_LOG_TXN &&
                              message->type != RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE)) {
         return false;
     }

@@ -35,7 +35,7 @@ struct fake {
     struct bus *bus;       /* NULL: not running */
     struct bus_link *link; /* the link to frontd */
     unsigned ups;
-    bool is_manual; /* the test answers publishes, acks, purges, deletions and GroupControl */
+    bool is_manual; /* the test answers the requests that change something */
     struct fake_request asked[32];
     unsigned asked_count;
 };

@@ -228,7 +228,8 @@ TEST_WITH(client, a_refusal_does_not_hide_that_an_earlier_attempt_may_have_acted
     answer(logd, 0, BUS(LOG_PURGE), ERR_NO_QUORUM);
     client_expect_error(client, 1, -ERR_NO_QUORUM);
     purge(client, 2);
-    answer(logd, 1, BUS(LOG_PURGE), ERR_TIMEOUT);
+    (void) asked(logd, 1, BUS(LOG_PURGE));
+    restart(logd);
     answer(logd, 2, BUS(LOG_PURGE), ERR_NO_QUORUM);
     client_expect_error(client, 2, -ERR_TIMEOUT);
 }
@@ -343,4 +344,25 @@ TEST_WITH(client, a_consumer_is_attached_after_the_earlier_changes_of_its_connec
     answer(&front->logd, 1, BUS(LOG_GROUP_CONTROL), 0);
     expect(client, BODY(GROUP_CONTROL_OK), 1);
     expect(client, BODY(CONSUME_OK), 2);
+}
+
+TEST_WITH(client, the_transaction_of_a_consumer_is_repeated_after_its_comeback)
+{
+    LOCAL_BUF(body);
+    LOCAL_BUF(frame);
+    struct fake *logd = &client->front->logd;
+    client->front->member_token = 5;
+    begin(client, CLUSTER_LEVEL_SEVEN);
+    client_consume(client, 3, 1, "billing", 10, 1000);
+    expect(client, BODY(CONSUME_OK), 1);
+    VIEW_WRITE(&body, txn, WITH_MESSAGE(ranges, offset_range, .first = 1, WITH(last, 1)));
+    frame_append(&frame, 3, 2, BODY(TXN), buf_span(&body));
+    client_send_bytes(client, buf_span(&frame));
+    struct stamp first = asked(logd, 0, BUS(LOG_TXN)).stamp;
+    restart(logd);
+    struct stamp second = asked(logd, 1, BUS(LOG_TXN)).stamp;
+    ck_assert_uint_eq(client->front->seen.attaches, 2);
+    ck_assert(second.again && second.origin == first.origin && second.number == first.number);
+    answer(logd, 1, BUS(LOG_TXN), 0);
+    expect(client, BODY(TXN_OK), 2);
 }

@@ -482,6 +482,13 @@ size_t fake_entries(void)
 
 /* --- the bus --- */
 
+/* All links lead to one frontd. */
+uint64_t bus_link_epoch(const struct bus_link *link)
+{
+    (void) link;
+    return 1;
+}
+
 uint64_t bus_link_id(const struct bus_link *link)
 {
     return link->id;

@@ -294,6 +294,13 @@ void bus_flush(struct bus *self)
     (void) self;
 }
 
+/* All links lead to one frontd. */
+uint64_t bus_link_epoch(const struct bus_link *link)
+{
+    (void) link;
+    return 1;
+}
+
 uint64_t bus_link_id(const struct bus_link *link)
 {
     return link->id;
