@@ -44,8 +44,8 @@ void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struc
     if (repeats_describe(self->stream, ticket, buf_span(&sync->reply), &sync->change).size != 0) {
         self->flush_now = true;
         logd_mark_dirty(stream_logd(self->stream), self->stream);
-    } else if (!list_is_empty(&self->changed)) {
-        self->flush_now = true;
+    } else if (!list_is_empty(&self->changed) || (self->flush_now && self->sync_count > 1)) {
+        self->flush_now = true; /* an index would hide earlier results from syncs_have_changes */
     } else if (self->acks_proposed > self->acks_applied) {
         sync->index = self->acks_proposed;
     } else {

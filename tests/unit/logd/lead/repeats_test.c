@@ -379,6 +379,21 @@ TEST(a_refusal_is_not_kept_and_an_attempt_for_another_term_does_nothing)
     ck_assert_uint_eq(talk_number(again, PURGE_OK__PURGED), 11);
 }
 
+TEST(a_result_is_logged_even_if_a_request_without_a_stamp_follows_it)
+{
+    begin(false);
+    (void) pause_group();
+    rig_flush(RIG_STREAM);
+    stamp(false);
+    (void) pause_group(); /* these two change nothing */
+    uint64_t unstamped = pause_group();
+    rig_settle();
+    talk_expect(unstamped, 0);
+    (void) talk_control(leader(), TALK_GROUP, OP(RESUME), 0);
+    rig_settle();
+    expect_no_effect(&(struct change){.send = pause_group, GROUP_CONTROL_OK__CHANGED, 0});
+}
+
 /* --- late changes --- */
 
 TEST(a_change_that_waits_beyond_its_deadline_does_nothing)
