@@ -1,6 +1,6 @@
 /* recovery: opens a data directory. The journal reports the extents of every log group, and
- * Berkeley DB has the applied state; the control entries after that are read and applied again.
- * Records are not read, so the time does not depend on the amount of data.
+ * Berkeley DB has the applied state; the entries after that are read and applied again. So the time
+ * depends on what was written since the last save, not on the amount of data.
  *
  * Reading a damaged offset returns CORRUPT. An offset is damaged if the journal has lost its
  * record. There are two signs of that: the offset is missing between two extents; or it is above
