@@ -194,7 +194,7 @@ TEST_WITHIN(a_restore_repeats_the_inputs_whose_outputs_were_not_uploaded, 240)
 
 /* --- outputs that wait when their source is lost --- */
 
-/* The target has the output 1. The outputs 2 to 4 wait, and their inputs are removed. */
+/* The target has the output 1. The outputs 2 to 4 wait, and their inputs are finished. */
 static void upload_waiting_outputs(struct cluster *cluster)
 {
     RUN(cluster, 0,
@@ -212,7 +212,7 @@ static void upload_waiting_outputs(struct cluster *cluster)
         EXPECT_OK(rg_commit_async(consumer, &txn, NULL, NULL));
         ck_assert(WAIT_FOR(stage_records(client, "out") == 1, STAGE_WAIT_S));
     }
-    ck_assert(WAIT_FOR(stage_records(client, "in") == 0, STAGE_WAIT_S));
+    RUN(cluster, 0, "until left=$($A read in) && [ -z \"$left\" ]; do sleep 0.1; done");
     RUN(cluster, 0, "$A store ship --wait");
 }
 
