@@ -237,7 +237,8 @@ int settings_adopt(struct copy *self);
 void settings_plan(const struct copy *self, struct buf *remarks);
 /* Was the source a copy of this stream, and promoted later than it? `ours` is a CopyInfo. */
 bool settings_source_is_newer(const struct copy *self, struct span ours);
-/* Add a remark for each group of attempt.state that has no copy, or whose dead letters have none. */
+/* Add a remark for each group of attempt.state that has no copy, or whose dead letters have
+ * none. */
 int settings_remark_groups(const struct copy *self, struct buf *remarks);
 /* Create, change and delete groups, so that the copy has those of attempt.state. */
 int settings_apply_groups(struct copy *self);

@@ -1,9 +1,9 @@
 /* needs: a copy removes a moved message only when another copy has it, whatever the source keeps.
  *
  * A state removes the finished jobs from a copy. So the state waits until the copies of its targets
- * have reached the ends that it *needs*. But a target may be a work queue that has moved the message
- * on, and has not kept it (logd/stream/keep.h). That target's copy then passes over a gap, and is
- * *marked* (CopyInfo.gap_us) until it stores a state that was read after the gap.
+ * have reached the ends that it *needs*. But a target may be a work queue that has moved the
+ * message on, and has not kept it (logd/stream/keep.h). That target's copy then passes over a gap,
+ * and is *marked* (CopyInfo.gap_us) until it stores a state that was read after the gap.
  *
  * A marked copy does not count as complete, and its end proves nothing. A state that needs such a
  * copy also waits for a *lap*: all copies reach the ends that their sources had at the lap's

@@ -55,9 +55,9 @@ void results_begin(struct results **self, const struct stamp *stamp);
 /* The change will not be applied here: its entry was cut, or was never proposed. */
 void results_abandon(struct results *self, const struct stamp *stamp);
 
-/* Remove what has outlived its stamp, and free an empty table. It visits the whole table, but at most once in a second.
- * results_put calls it. Call it also from time to time, and before results_find: a full table gets
- * no results_put. */
+/* Remove what has outlived its stamp, and free an empty table. It visits the whole table, but at
+ * most once in a second. results_put calls it. Call it also from time to time, and before
+ * results_find: a full table gets no results_put. */
 void results_prune(struct results **self, uint64_t now_ms);
 
 /* Append the fields of a KeptResults; nothing if the table is empty. */

@@ -15,7 +15,8 @@ enum {
     REPEAT_STAMPED = 4,    /* at level 7, the daemon recognises a repeat by its stamp (stamp.h) */
     REPEAT_DETACHED = 8,   /* it must be carried out even if its client has closed the connection */
     REPEAT_REMOVES = 16,   /* if it acts late, it destroys newer records */
-    /* Its connection's later requests wait for its answer, because the daemon might take them first. */
+    /* Its connection's later requests wait for its answer, because the daemon might take them
+     * first. */
     REPEAT_ALONE = 32,
 };
 

@@ -36,7 +36,8 @@ struct stamp {
 /* Append the stamp to a well-formed message. Appends nothing if its origin is 0. */
 void stamp_append(struct buf *message, const struct stamp *stamp);
 
-/* The last stamp of a message; earlier ones are not merged into it. All members are 0 if there is none. */
+/* The last stamp of a message; earlier ones are not merged into it. All members are 0 if there is
+ * none. */
 struct stamp stamp_read(struct span message);
 
 /* Remove all stamps. Call it for a message that has a client's bytes, at every level: a forged

@@ -110,7 +110,8 @@ static void take_back(struct request *request)
     begin_waiting(request);
 }
 
-/* A request that has only waited for its turn is still sent: its client may not care for answers. */
+/* A request that has only waited for its turn is still sent: its client may not care for
+ * answers. */
 static bool has_lost_client(const struct request *request)
 {
     const struct upstream *target = request->repeat.line->target;

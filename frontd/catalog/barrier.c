@@ -1,6 +1,6 @@
-/* barrier: see the header. Owns at most one open question. Questions are numbered, and a mark is the
- * number of the next question. Must never pass a mark by a question that was sent before the mark
- * was taken. */
+/* barrier: see the header. Owns at most one open question. Questions are numbered, and a mark is
+ * the number of the next question. Must never pass a mark by a question that was sent before the
+ * mark was taken. */
 #include "frontd/catalog/barrier.h"
 
 #include "common/base/backoff.h"

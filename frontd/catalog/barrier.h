@@ -1,7 +1,8 @@
 /* barrier: the read barrier of frontd's copy of the catalogue, like Raft's ReadIndex. The copy may
- * lag, so it cannot prove that something is absent. A request first takes a *mark*. The barrier asks
- * the catalogue's leader for its revision after that moment, and the mark has *passed* when the copy
- * has this revision. The copy then has every change that was made before the request arrived.
+ * lag, so it cannot prove that something is absent. A request first takes a *mark*. The barrier
+ * asks the catalogue's leader for its revision after that moment, and the mark has *passed* when
+ * the copy has this revision. The copy then has every change that was made before the request
+ * arrived.
  *
  * Silence never counts as an answer: the barrier asks again until the leader answers. One question
  * is open at a time, and all requests that arrive meanwhile share the next question.

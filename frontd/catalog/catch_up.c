@@ -1,5 +1,5 @@
-/* catch_up: see the header. Counts rounds, not time, so that another stall does not use up the wait.
- * Must never trust a mark from before a stall. */
+/* catch_up: see the header. Counts rounds, not time, so that another stall does not use up the
+ * wait. Must never trust a mark from before a stall. */
 #include "frontd/catalog/catch_up.h"
 
 #include "common/run/log.h"

@@ -6,8 +6,8 @@
  * other until the leader has answered. A frontd whose turns are all slow stops waiting, too.
  *
  * A node that was down may have missed a revocation. So logins need more: since the node's start,
- * its catalogue must have reached a revision that the leader has confirmed. raftd remembers that for
- * a frontd that restarts. */
+ * its catalogue must have reached a revision that the leader has confirmed. raftd remembers that
+ * for a frontd that restarts. */
 #ifndef FRONTD_CATALOG_CATCH_UP_H
 #define FRONTD_CATALOG_CATCH_UP_H
 

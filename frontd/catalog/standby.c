@@ -1,6 +1,6 @@
-/* standby: see the header. Owns the connection to the raftd of one other node. Asks for the leader's
- * revision twice a second. Counts rounds, not time, so that a pause of this process proves nothing
- * about raftd. Must never choose a raftd that has not just answered for the leader. */
+/* standby: see the header. Owns the connection to the raftd of one other node. Asks for the
+ * leader's revision twice a second. Counts rounds, not time, so that a pause of this process proves
+ * nothing about raftd. Must never choose a raftd that has not just answered for the leader. */
 #include "frontd/catalog/standby.h"
 
 #include "common/bus/nodes.h"

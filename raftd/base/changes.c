@@ -1,5 +1,5 @@
-/* changes: see the header. Owns a record of each change from its admission until its answer, and the
- * fence. Must never let two attempts of a change be under way at this leader. */
+/* changes: see the header. Owns a record of each change from its admission until its answer, and
+ * the fence. Must never let two attempts of a change be under way at this leader. */
 #include "raftd/base/changes.h"
 
 #include "common/base/err.h"

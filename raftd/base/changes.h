@@ -51,7 +51,8 @@ int changes_check(const struct changes *self, uint64_t ticket);
 /* Check the request, and propose its command. Returns false after answering with an error. */
 bool changes_propose(struct changes *self, uint64_t ticket, Railgun__CatalogCommand *command,
                      struct span key);
-/* Answer a request with a result that the log does not have. Returns false if the sender is gone. */
+/* Answer a request with a result that the log does not have. Returns false if the sender is
+ * gone. */
 bool changes_answer(struct changes *self, uint64_t ticket, const struct result *result);
 /* Answer a request with the result of its command. */
 void changes_applied(struct changes *self, uint64_t ticket, const struct result *result);
@@ -61,7 +62,8 @@ void changes_log_answers(struct changes *self);
 
 /* Call it on every node, for each command that is applied. */
 void changes_note_command(struct changes *self, uint64_t index, struct span command);
-/* The catalogue was loaded from the disk or from a copy. `is_set_back`: it may have lost entries. */
+/* The catalogue was loaded from the disk or from a copy. `is_set_back`: it may have lost
+ * entries. */
 void changes_note_load(struct changes *self, uint64_t revision, bool is_set_back);
 /* This node does not lead. Stamped changes are answered at once, so that frontd repeats them. */
 void changes_resign(struct changes *self);

@@ -1,4 +1,5 @@
-/* fence: see the header. Owns the marks. Must never forget a mark without moving `floor` up to it. */
+/* fence: see the header. Owns the marks. Must never forget a mark without moving `floor` up to
+ * it. */
 #include "raftd/base/fence.h"
 
 #include "common/base/bytes.h"

@@ -1,6 +1,7 @@
 /* fence: keeps a late change of the catalogue from undoing a later one. A client may give up long
  * before frontd's deadline, and go on to change the same object through another node. So a change
- * that is older than FENCE_LATE_MS is stopped if its object was changed after its arrival at frontd.
+ * that is older than FENCE_LATE_MS is stopped if its object was changed after its arrival at
+ * frontd.
  *
  * Objects are named by *subjects*: hashes of 8 bytes, one after the other. Each raftd keeps its own
  * marks, in memory and by its own clock. Pure. */

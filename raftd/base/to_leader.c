@@ -130,7 +130,8 @@ static bool passed_try(struct passed *self)
         passed_end(self);
         return true;
     }
-    /* The leader computes the change's age from its deadline, so the deadline must stay the same. */
+    /* The leader computes the change's age from its deadline, so the deadline must stay the
+     * same. */
     uint64_t timeout_ms =
         out.expires ? bus_deadline_left_ms(self->deadline_ms, UINT64_MAX) : LEADER_PASS_MS;
     int error = timeout_ms == 0 ? ERR_EXPIRED

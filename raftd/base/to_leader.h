@@ -41,8 +41,8 @@ struct bus_link *leader_link(const struct leader *self);
 /* Send an event to the raftds of all other nodes: only the leader acts on it. */
 void leader_tell(struct leader *self, uint16_t type, struct span meta);
 
-/* Let the leader answer this request. Without a leader, the answer is NOT_LEADER, or NO_QUORUM after
- * the wait. It is TIMEOUT if nobody knows whether the request was done. */
+/* Let the leader answer this request. Without a leader, the answer is NOT_LEADER, or NO_QUORUM
+ * after the wait. It is TIMEOUT if nobody knows whether the request was done. */
 void leader_pass(struct leader *self, const struct bus_message *message);
 /* The same after a moment, because the leader is about to change. */
 void leader_pass_later(struct leader *self, const struct bus_message *message);

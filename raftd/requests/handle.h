@@ -1,5 +1,5 @@
-/* handle: the requests from the bus, in one file each. Each request is answered exactly once: by its
- * handler if nothing changes, else by handle_applied when its command is applied. */
+/* handle: the requests from the bus, in one file each. Each request is answered exactly once: by
+ * its handler if nothing changes, else by handle_applied when its command is applied. */
 #ifndef RAFTD_REQUESTS_HANDLE_H
 #define RAFTD_REQUESTS_HANDLE_H
 

@@ -37,8 +37,8 @@ static struct gateway_call *asking(struct amqp_consumer *self)
     return &self->call;
 }
 
-/* Only a durable Ack has a note: whether it finishes messages. Otherwise it may fail, because it only
- * returns messages, which come again anyway. The other requests need no answers. */
+/* Only a durable Ack has a note: whether it finishes messages. Otherwise it may fail, because it
+ * only returns messages, which come again anyway. The other requests need no answers. */
 static void consumer_answered(struct gateway_call *call, void *note,
                               const struct gateway_answer *answer)
 {

@@ -1,4 +1,5 @@
-/* holds: makes publishes wait while their vhost is on hold, because its routes may be incomplete. */
+/* holds: makes publishes wait while their vhost is on hold, because its routes may be
+ * incomplete. */
 #ifndef FRONTD_AMQP_ROUTING_HOLDS_H
 #define FRONTD_AMQP_ROUTING_HOLDS_H
 

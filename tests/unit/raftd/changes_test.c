@@ -1,8 +1,8 @@
 /* A model of the rule that gives each change of the catalogue one outcome. Two frontds send changes
  * of two objects, and repeat them at will. Attempts and answers are lost, late and reordered;
- * leaders change and cut entries; nodes restart from a database or take a copy. A client may give up
- * at any time, so each later change of an object counts as undoing the earlier ones.
- * The leader's rule, the fence and the table of results are the product's own. */
+ * leaders change and cut entries; nodes restart from a database or take a copy. A client may give
+ * up at any time, so each later change of an object counts as undoing the earlier ones. The
+ * leader's rule, the fence and the table of results are the product's own. */
 /* @rooms raftd/base common/replica */
 #include "raftd/base/changes.h"
 
