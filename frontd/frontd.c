@@ -379,7 +379,8 @@ static void frontd_build(struct frontd *self)
     self->watchers = watchers_new(self->owner, self);
     self->peers = OWNER_NEW(self->owner, struct peers);
     self->ends = owner_hash64(self->owner, NULL);
-    self->lines = lines_new(self, session_awaits);
+    self->lines =
+        lines_new(self, (struct lines_events){session_awaits, frontd_request_end, frontd_retry});
     self->leaders = leaders_new(self);
     bus_relay_peers(self->bus, &(struct bus_relay_options){settings->mesh_healed_ms,
                                                            settings->mesh_relays_all});

@@ -32,7 +32,7 @@ enum {
 
 struct lines {
     struct frontd *frontd;
-    lines_is_awaited_fn *is_awaited;
+    struct lines_events events;
     bool has_stamps;
     uint64_t revision;    /* of the catalogue */
     uint64_t revision_ms; /* since when */
@@ -441,7 +441,7 @@ static void give_up(struct request *request)
         finish(request, request->repeat.may_have_acted ? BUS_UNKNOWN : BUS_FAILED, NULL);
     }
     if (!request->is_held) {
-        frontd_request_end(request->frontd, request);
+        lines_of(request)->events.on_end(request->frontd, request);
     }
 }
 
@@ -489,7 +489,7 @@ static bool is_temporary(const struct request *request, const struct bus_message
         return request->repeat.is_repeatable &&
                (request->subject == 0 || error_view(reply->meta).retry_after_ms != 0);
     case ERR_SUPERSEDED:
-        return request->session != NULL && lines_of(request)->is_awaited(request);
+        return request->session != NULL && lines_of(request)->events.is_awaited(request);
     default:
         return false;
     }
@@ -585,7 +585,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     }
     if (self->wants_room && self->waiting_bytes < self->frontd->settings->parked_bytes_max) {
         self->wants_room = false;
-        frontd_retry(self->frontd);
+        self->events.on_room(self->frontd);
     }
 }
 
@@ -644,12 +644,12 @@ void lines_stop(struct lines *self)
     }
 }
 
-struct lines *lines_new(struct frontd *frontd, lines_is_awaited_fn *is_awaited)
+struct lines *lines_new(struct frontd *frontd, struct lines_events events)
 {
     struct lines *self = OWNER_NEW(frontd->owner, struct lines);
     *self = (struct lines){
         .frontd = frontd,
-        .is_awaited = is_awaited,
+        .events = events,
         .origin = entropy_u64() | 1, /* 0 means none */
         .repeats =
             metrics_counter(daemon_metrics(frontd->context), "railgun_requests_repeated_total",

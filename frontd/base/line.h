@@ -35,18 +35,22 @@ struct line {
     struct hash64 *blockers; /* by client: the change for which its later requests wait; or NULL */
 };
 
-/* Is it certain that the request's client still waits for the answer? */
-typedef bool lines_is_awaited_fn(const struct request *request);
+struct lines_events {
+    /* Is it certain that the request's client still waits for the answer? */
+    bool (*is_awaited)(const struct request *request);
+    void (*on_end)(void *frontd, struct request *request); /* the request has its outcome */
+    void (*on_room)(void *frontd);                         /* see lines_have_room */
+};
 
 /* What all lines of a frontd share. */
-struct lines *lines_new(struct frontd *frontd, lines_is_awaited_fn *is_awaited);
+struct lines *lines_new(struct frontd *frontd, struct lines_events events);
 /* Free the closed lines. Call it when the bus and all sessions are closed. */
 void lines_stop(struct lines *self);
 /* The catalogue has changed. `has_stamps`: it has level 7, so all daemons recognise repeats. */
 void lines_follow_catalog(struct lines *self, uint64_t revision, bool has_stamps);
 /* A session with a daemon has ended: queue its requests for the next session, in their order. */
 void lines_on_down(struct lines *self);
-/* May clients send more requests? If not, frontd_retry is called later. */
+/* May clients send more requests? If not, on_room is called later. */
 bool lines_have_room(struct lines *self);
 /* The requests that wait for a leader, or for their next attempt. */
 uint64_t lines_waiting_count(const struct lines *self);

@@ -3,9 +3,9 @@
 #ifndef FRONTD_SESSION_AWAITS_H
 #define FRONTD_SESSION_AWAITS_H
 
-#include "frontd/base/line.h"
+#include "frontd/base/request.h"
 
 /* The request must have its session. */
-lines_is_awaited_fn session_awaits;
+bool session_awaits(const struct request *request);
 
 #endif
