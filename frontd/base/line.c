@@ -137,9 +137,12 @@ static struct request *blocker_of(const struct request *request)
     return blockers != NULL ? hash64_get(blockers, request->client) : NULL;
 }
 
+/* A late request blocks nothing. Otherwise thousands could end in one turn, and the end of each
+ * would search the line for the next blocker. */
 static bool is_blocking(const struct request *request)
 {
-    return request->client != 0 && is_change(request) &&
+    bool is_late = request->repeat.is_waiting && now_of(request) >= request->deadline_ms;
+    return request->client != 0 && is_change(request) && !is_late &&
            (request->repeat.pause_ms != 0 || (request->repeat.traits & REPEAT_ALONE) != 0);
 }
 
@@ -187,9 +190,11 @@ static void overtake(const struct request *request)
         return;
     }
     LIST_EACH (struct request, each, &line->requests, repeat.of_line) {
-        each->repeat.is_overtaken |= each->client == request->client && is_change(each) &&
-                                     each->repeat.is_waiting &&
-                                     each->repeat.place < request->repeat.place;
+        if (each == request) {
+            break; /* a client's requests are in the order of asking */
+        }
+        each->repeat.is_overtaken |=
+            each->client == request->client && is_change(each) && each->repeat.is_waiting;
     }
     look_at(lines_of(request), line, now_of(request));
 }

@@ -190,6 +190,29 @@ TEST_WITH(client, a_purge_holds_back_only_the_publishes_of_its_connection)
     client_close(&other);
 }
 
+TEST_WITH(client, purges_that_expire_in_the_line_are_never_sent_and_free_no_later_publish)
+{
+    struct fake *logd = &client->front->logd;
+    LOCAL_BUF(body);
+    LOCAL_BUF(frames);
+    begin(client, CLUSTER_LEVEL_SEVEN);
+    purge(client, 1);
+    (void) asked(logd, 0, BUS(LOG_PURGE));
+    VIEW_WRITE(&body, purge, .stream = span_of("orders"));
+    for (uint64_t corr = 2; corr <= 4; corr++) {
+        frame_append_timed(&frames, 0, corr, 100, BODY(PURGE), buf_span(&body));
+    }
+    client_send_bytes(client, buf_span(&frames));
+    client_publish(client, "orders", 5, 1, 10);
+    for (uint64_t corr = 2; corr <= 4; corr++) {
+        client_expect_error(client, corr, -ERR_NO_QUORUM);
+    }
+    ping(client);
+    ck_assert_uint_eq(logd->asked_count, 1);
+    answer(logd, 0, BUS(LOG_PURGE), 0);
+    (void) asked(logd, 1, BUS(LOG_PUBLISH));
+}
+
 TEST_WITH(client, refused_changes_are_repeated_in_their_order)
 {
     struct fake *logd = &client->front->logd;
