@@ -89,7 +89,8 @@ def test_logins_wait_until_the_node_has_caught_up(_: Node) -> None:
         first.signal_all(signal.SIGKILL)  # the node has caught up, and loses its majority
         restart_frontd(third)
         assert get(third, "/v1/streams", kept).endswith(" 200")
-        assert get(third, "/v1/streams", fired).endswith(" 401")
+        # Only the catalogue's leader can confirm that a token does not exist.
+        assert get(third, "/v1/streams", fired).endswith(" 503")
 
 
 if __name__ == "__main__" and enter_network():

@@ -206,10 +206,12 @@ def test_a_new_queue_awaits_its_first_member_before_it_ends_for_lack_of_one(node
     for each in unused, queue:
         each.publish()
         assert each.counts() == (1, 0, 0)  # the group has its position
-    queue.send("group_control", queue.of_group(op="END", if_no_members=True), corr=999)
+    # Another connection asks for the end, because a connection's requests act in their order.
+    unused.send("group_control", queue.of_group(op="END", if_no_members=True), corr=999)
+    unused.ask("ping", {})
     queue.join(passive=True)
-    while not (answers := [each for each in queue.frames[0] if each.get("corr") == 999]):
-        queue.receive()
+    while not (answers := [each for each in unused.frames[0] if each.get("corr") == 999]):
+        unused.receive()
     assert error_of(answers[0]).startswith("FENCED")
     assert unused.control("END", if_no_members=True) == (1, 0, 0)
     wait_for(unused.is_deleted)
