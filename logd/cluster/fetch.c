@@ -595,7 +595,8 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
         error = error == ERR_AGAIN ? 0 : error; /* asked again: the object store sends them */
     } else if (ask->has_removed) {
         struct offset_range_view range = offset_range_view(ask->removed);
-        if (range.last < stream->next_offset - 1) { /* otherwise the replica gets the entries */
+        /* A replica that does not lag gets the entries. 0.5.0 shows its lag only by the range. */
+        if (ask->after < stream->applied_index || range.last < stream->next_offset - 1) {
             pb_append_varint(meta, LOG_FETCH_OK__REMOVED_END,
                              offset_set_write(removal_logged(stream), range.first, range.last + 1,
                                               PIECE_BYTES, out));

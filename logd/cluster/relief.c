@@ -3,7 +3,8 @@
  * An example: a full follower has the records 1 to 100. The leader has also stored 101 to 120, and
  * then purged all below 90. The follower cannot store 101, so it never reaches the purge. It sends
  * a LogFetch that asks for no entries, learns that the leader's first offset is 90, and frees the
- * space of 1 to 89. Now 101 to 120 fit, and the log brings the purge as usual.
+ * space of 1 to 89. Now 101 to 120 fit, and the log brings the purge as usual. The outputs of
+ * transactions and timers need room like records, so a follower may also lag with all records.
  *
  * Ahead of its log, a follower changes only these things:
  * - it drops the places of records below the leader's first offset (trim_ahead). Its own
@@ -48,7 +49,7 @@ static void give_up(struct stream *stream, const struct log_fetch_ok_view *ok, s
 {
     INVARIANT(!stream_leads(stream));
     uint64_t first_offset = stream->first_offset;
-    bool has_removed = ok->has_removed_end && removed.size != 0;
+    bool has_removed = removed.size != 0;
     if (has_removed) {
         removal_take_ahead(stream, removed);
     }
@@ -69,8 +70,8 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     }
     struct log_fetch_ok_view ok = log_fetch_ok_view(reply->meta);
     struct stream *stream = hash_get(logd->stream_ids, ok.stream_id);
-    if (stream != NULL && may_give_up(stream) && journal_is_full(logd->journal) &&
-        ok.next_offset > stream->next_offset) {
+    bool lags = ok.has_removed_end; /* the leader sends the set only to a follower that lags */
+    if (stream != NULL && lags && may_give_up(stream) && journal_is_full(logd->journal)) {
         give_up(stream, &ok, reply->body.bytes);
     }
 }
@@ -85,7 +86,7 @@ void relief_look(struct logd *logd, size_t *cursor)
         }
         if (may_give_up(stream)) {
             LOCAL_BUF(meta);
-            VIEW_WRITE(&meta, log_fetch, .after = INT64_MAX, /* no entries */
+            VIEW_WRITE(&meta, log_fetch, WITH(after, stream->applied_index),
                        WITH_MESSAGE(removed, offset_range, WITH(first, stream->removal.ahead_from),
                                     WITH(last, stream->next_offset - 1)));
             struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FETCH,

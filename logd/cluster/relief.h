@@ -1,5 +1,5 @@
 /* relief: lets a purge or removal free the disk of a follower that is full. Such a follower cannot
- * store the records that come before that entry in the log, so it would never apply it. It asks the
+ * store the entries that come before that entry in the log, so it would never apply it. It asks the
  * leaders of its streams which records are gone, and gives up their space ahead of time.
  * @thread loop */
 #ifndef LOGD_CLUSTER_RELIEF_H

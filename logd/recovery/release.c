@@ -189,8 +189,11 @@ static bool release_agreed(struct release *self, uint64_t first_seq)
         return true;
     }
     if (journal_file_of(database_saved_position(logd->database)) <= self->agreed_upto) {
-        if (journal_file_of(logd->applied_position) > self->agreed_upto) {
-            agree(self, self->agreed_upto); /* an ordinary save may not move the position */
+        /* Save again: an ordinary save may not move the position. No save moves it past the last
+         * applied entry, and a full follower may write only hard states after that entry. */
+        uint64_t applied = journal_file_of(logd->applied_position);
+        if (applied > first_seq) {
+            agree(self, min_u64(self->agreed_upto, applied - 1));
         }
         return true;
     }

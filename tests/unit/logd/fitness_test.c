@@ -291,6 +291,78 @@ static bool has_released(void *ud)
     return stats.files_recycled != 0;
 }
 
+static bool has_applied_removal(void *ud)
+{
+    struct disks *self = ud;
+    return !removal_is_in_flight(stream_at(self, self->asked));
+}
+
+/* Propose what a round of timers does: an entry without records, but with a large output. */
+static void move_record(struct disks *self, uint64_t offset)
+{
+    struct slice batch CLOSED_BY(slice_release) = batch_make("r", 1, BATCH, RECORD_BYTES);
+    struct uuid target_id = catalog_stream_id(NODE_STREAM);
+    LOCAL_OFFSET_SET(moved);
+    LOCAL_BUF(offsets);
+    LOCAL_BUF(txn);
+    offset_set_add(&moved, offset, offset);
+    offset_set_write(&moved, 0, UINT64_MAX, SIZE_MAX, &offsets);
+    VIEW_WRITE(&txn, entry_txn,
+               WITH_MESSAGE(outputs, txn_output, .log_group = NODE_STREAM,
+                            .stream_id = uuid_span(&target_id), .count = BATCH,
+                            .batch = batch.bytes));
+    struct entry_remove_view remove = {.offsets = buf_span(&offsets)};
+    ck_assert_int_eq(removal_propose_round(stream_at(self, self->leader), remove, &txn), 0);
+    loop_wake(logd_at(self, self->leader)->loop);
+    wait_for(self, has_applied_removal, self->leader);
+}
+
+TEST_WITH(disks, a_full_follower_that_lacks_only_outputs_is_freed)
+{
+    unsigned full = (disks->leader + 1) % TRIO;
+    publish_files(disks, 3);
+    wait_for(disks, has_caught_up, full);
+    atomic_store(&is_full[full], true);
+    for (uint64_t offset = 1; offset <= 4 * BATCHES_PER_FILE; offset++) {
+        move_record(disks, offset);
+    }
+    purge(disks, 0);
+    wait_for(disks, has_released, full);
+    atomic_store(&is_full[full], false);
+    wait_for(disks, has_caught_up, full);
+    trio_agree(&disks->trio);
+}
+
+/* Write hard states until the journal has a file without applied entries. */
+static bool has_begun_another_file(void *ud)
+{
+    struct disks *self = ud;
+    const struct logd *logd = logd_at(self, self->asked);
+    if (node_last_file(&self->trio.nodes[self->asked].node) >
+        journal_file_of(logd->applied_position)) {
+        return true;
+    }
+    for (unsigned i = 0; i < 50; i++) {
+        (void) replica_renew(stream_at(self, self->asked)->replica); /* or the next call does */
+    }
+    loop_wake(logd->loop);
+    return false;
+}
+
+TEST_WITH(disks, a_full_follower_whose_last_file_has_only_hard_states_is_freed)
+{
+    unsigned full = (disks->leader + 1) % TRIO;
+    publish_files(disks, 3);
+    atomic_store(&is_full[full], true);
+    publish_files(disks, 4);
+    wait_for(disks, has_begun_another_file, full);
+    purge(disks, 0);
+    wait_for(disks, has_released, full);
+    atomic_store(&is_full[full], false);
+    wait_for(disks, has_caught_up, full);
+    trio_agree(&disks->trio);
+}
+
 TEST_WITH(disks, a_follower_that_was_freed_without_a_snapshot_is_not_used_without_its_database)
 {
     unsigned full = fill_and_purge(disks);
