@@ -29,7 +29,8 @@ static unsigned call_traits(const struct call *call)
 static uint64_t call_margin_us(const struct rg_client *client, const struct call *call)
 {
     enum { MARGIN_MS_MAX = 1000 };
-    uint64_t margin_us = min_u64(client->options.request_timeout_ms, 10 * MARGIN_MS_MAX) * 100;
+    uint64_t margin_us =
+        min_u64(client->options.request_timeout_ms, 10 * (uint64_t) MARGIN_MS_MAX) * 100;
     return (call_traits(call) & REPEAT_STAMPED) != 0 ? margin_us : 0;
 }
 
