@@ -179,8 +179,7 @@ def test_a_timer_that_a_transaction_could_not_set_yet_fires_after_a_restore(_: N
         output = {"stream": "later._timers", "batch": {"records": timers}}
         commit_job(Link(lost.node, ""), 1, [output])
         wait_for(lambda: "the target is full" in lost.do("stream info jobs"))
-        upload_only(lost, "jobs", "later", "later._timers")
-        lost.do("stream delete full --now --yes full")
+        upload_only(lost, "full", "jobs", "later", "later._timers")
         with restored(lost) as (site, said):
             assert "gets 500 outputs of transactions" in said
             wait_for(lambda: records(site, "later") == 500)
