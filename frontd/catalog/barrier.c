@@ -155,7 +155,8 @@ uint64_t barrier_mark(const struct barrier *self)
 
 bool barrier_has_passed(struct barrier *self, uint64_t mark, struct barrier_waiter *waiter)
 {
-    /* A copy that is loaded anew may come from a raftd that lags. */
+    /* Compare the revision, too: frontd may since have reloaded its catalogue from a raftd that
+     * lags. */
     if (mark <= self->passed.number &&
         self->passed.revision <= catalog_revision(self->frontd->catalog)) {
         return true;

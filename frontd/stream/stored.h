@@ -2,8 +2,8 @@
  * each stream every ten seconds, and when a quota has changed, so a fast client can store somewhat
  * more than its quota allows. A stream that nobody answers for keeps its last size.
  *
- * Deleted streams refuse nothing. If a publish needs their bytes, their logds are asked to end them,
- * oldest first. Only one that does not end counts like a living stream. */
+ * Deleted streams refuse nothing. If a publish needs their bytes, their logds are asked to end
+ * them, oldest first. Only one that does not end counts like a living stream. */
 #ifndef FRONTD_STREAM_STORED_H
 #define FRONTD_STREAM_STORED_H
 

@@ -56,7 +56,8 @@ bool changes_propose(struct changes *self, uint64_t ticket, Railgun__CatalogComm
 bool changes_answer(struct changes *self, uint64_t ticket, const struct result *result);
 /* Answer a request with the result of its command. */
 void changes_applied(struct changes *self, uint64_t ticket, const struct result *result);
-/* Forget a request that somebody else answers. Returns false if it is answered already. */
+/* Stop tracking a request, so that the caller can pass the request on. Returns false if the
+ * request has its answer already. */
 bool changes_let_go(struct changes *self, uint64_t ticket);
 void changes_log_answers(struct changes *self);
 

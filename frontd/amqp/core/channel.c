@@ -161,7 +161,8 @@ bool amqp_has_failed(struct amqp_channel *self, gateway_step_fn *again)
         amqp_fail(self, AMQP_CONNECTION_FORCED, "%s", error_text(self, &text));
     } else if ((info != NULL && info->class_ == ERR_CLASS_RETRY) || gateway_error_is_gone(error) ||
                error == ERR_VERSION_CONFLICT) {
-        if (!may_be_too_late(self)) { /* it is decided anew, for a client that still waits */
+        /* The client still waits, so the next attempt counts as a request that has just arrived. */
+        if (!may_be_too_late(self)) {
             self->running->arrived_ms = amqp_now_ms(self->client);
         }
         amqp_repeat(self, again);

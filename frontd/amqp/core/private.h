@@ -216,9 +216,9 @@ void amqp_when(struct amqp_channel *self, amqp_condition_fn *until, gateway_step
 void amqp_when_fresh(struct amqp_channel *self, gateway_step_fn *next);
 /* The same after a pause, which grows with each call. After a minute, the connection is closed. */
 void amqp_repeat(struct amqp_channel *self, gateway_step_fn *next);
-/* Handle `error`. Decide anew, from `again`, if nothing was done because of a limit of the server,
- * a conflict, or a stream that is gone. Otherwise fail with the Error's words: the session has
- * already repeated what may be repeated. Returns false if there is no error. */
+/* Handle `error`; returns false if there is none. Run the step `again` if the method did nothing
+ * because of a limit of the server, a conflict, or a deleted stream. Otherwise fail the method with
+ * the error's text, because frontd has already repeated the request as far as that is safe. */
 bool amqp_has_failed(struct amqp_channel *self, gateway_step_fn *again);
 
 /* --- publish.c and tx.c --- */
