@@ -81,7 +81,8 @@ struct loop {
     bool stopping;
     uint64_t now_us;
     uint64_t stalled_us; /* the start of a stall whose input this turn may get; 0: none */
-    bool has_seen_all;   /* the last wait has reported all descriptors that were ready */
+    size_t unseen_count; /* so many descriptors may have input from before the stall's end */
+    size_t watched_count;
     struct wheel *wheel;
     struct list fds;
     struct list sockets;
@@ -105,7 +106,9 @@ static void loop_refresh(struct loop *self)
 static int loop_watch(struct loop *self, int fd, uint32_t events, struct loop_source *source)
 {
     struct epoll_event event = {.events = events, .data.ptr = source};
-    return epoll_ctl(self->epoll_fd, EPOLL_CTL_ADD, fd, &event);
+    int result = epoll_ctl(self->epoll_fd, EPOLL_CTL_ADD, fd, &event);
+    self->watched_count += result == 0;
+    return result;
 }
 
 /* CZMQ sets its own handlers for SIGINT and SIGTERM at its first socket. zsys_handler_set(NULL)
@@ -251,6 +254,7 @@ void loop_fd_change(struct loop_fd *fd, unsigned events)
 static void loop_source_remove(struct loop_source *source, int fd)
 {
     (void) epoll_ctl(source->loop->epoll_fd, EPOLL_CTL_DEL, fd, NULL);
+    source->loop->watched_count--;
     source->removed = true;
     list_move_back(&source->loop->removed, &source->link);
 }
@@ -515,7 +519,7 @@ static int loop_wait(struct loop *self, struct epoll_event events[LOOP_EVENTS_MA
     bool sockets_ready = loop_ask_sockets(self);
     uint64_t last_turn_us = self->now_us;
     uint64_t began_us = clock_now_us();
-    bool is_behind = self->stalled_us != 0 && !self->has_seen_all;
+    bool is_behind = self->stalled_us != 0 && self->unseen_count != 0;
     int timeout_ms = is_behind ? 0 : loop_timeout_ms(self, sockets_ready, began_us);
     int count = vigil_wait(&self->vigil, self->epoll_fd, events, LOOP_EVENTS_MAX, timeout_ms);
     INVARIANT(count >= 0 || errno == EINTR); /* any other error is a bug */
@@ -525,8 +529,14 @@ static int loop_wait(struct loop *self, struct epoll_event events[LOOP_EVENTS_MA
     if (!is_behind) {
         bool has_stalled = is_late || self->now_us - slept_us > last_turn_us + STALL_US;
         self->stalled_us = has_stalled ? last_turn_us : 0;
+        self->unseen_count = self->watched_count;
     }
-    self->has_seen_all = count >= 0;
+    /* If more descriptors are ready than one wait reports, epoll reports them in turns. */
+    if (count == LOOP_EVENTS_MAX) {
+        self->unseen_count -= min_u64(self->unseen_count, LOOP_EVENTS_MAX);
+    } else if (count >= 0) {
+        self->unseen_count = 0;
+    }
     return count < 0 ? 0 : count;
 }
 

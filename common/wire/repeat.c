@@ -145,6 +145,7 @@ static const struct row {
     {BUS(CATALOG_CLUSTER), BODY(CLUSTER), .traits_of = of_cluster},
     /* others */
     {BUS(STATUS), .traits = REPEAT_READS},
+    {BUS(CONNECTIONS), .traits = REPEAT_IDEMPOTENT},
     {.field = BODY(PING), .traits = REPEAT_READS},
     {.field = BODY(PREVIEW), .traits = REPEAT_READS},
 };

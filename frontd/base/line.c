@@ -45,6 +45,7 @@ struct lines {
     uint64_t waiting_bytes; /* of those that have no share */
     bool wants_room;
     uint64_t *repeats;
+    uint64_t *superseded;
 };
 
 static request_done_fn on_attempt_end;
@@ -504,6 +505,7 @@ static void on_reply(struct request *request, const struct bus_message *reply)
 {
     struct request_repeat *repeat = &request->repeat;
     struct line *line = repeat->line;
+    *lines_of(request)->superseded += reply->status == ERR_SUPERSEDED;
     if (reply->status == 0 || !is_temporary(request, reply) || is_over(request)) {
         finish_with_reply(request, reply);
         return;
@@ -659,6 +661,9 @@ struct lines *lines_new(struct frontd *frontd, struct lines_events events)
         .repeats =
             metrics_counter(daemon_metrics(frontd->context), "railgun_requests_repeated_total",
                             "Requests that frontd sent again to logd or raftd."),
+        .superseded = metrics_counter(
+            daemon_metrics(frontd->context), "railgun_requests_superseded_total",
+            "Changes that a leader refused because they came after a newer change of the object."),
     };
     list_init(&self->busy);
     owner_timer(frontd->owner, &self->timer, on_timer, self);

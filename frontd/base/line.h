@@ -69,6 +69,12 @@ void line_close(struct lines *lines, struct line **self);
  * requests that the former one has not answered. */
 void line_aim(struct line *self, struct upstream *target, uint64_t term);
 
+/* For a request's `done`: may an attempt have acted whose answer was lost? */
+static inline bool line_has_lost_answer(const struct request *request)
+{
+    return request->repeat.may_have_acted;
+}
+
 /* Takes the request, and calls its `done` once, after this call has returned. A request without
  * `deadline_ms` gets the request timeout. `wait_ms` is added to the deadline. A publish needs
  * `has_own_number` if its meta has a producer and a number. */

@@ -19,6 +19,27 @@
 #include "frontd/topics/switch/subscription.h"
 #include "frontd/base/upstream.h"
 
+/* Handle an Ack whose answer was lost. If the consumer has returned, its messages are given back
+ * already, and a second nack would be refused or would hit their next delivery. */
+static int handle_ack_again(struct session *self, const struct frame_view *view,
+                            struct payload *owner)
+{
+    const struct channel *channel = session_find_consumer(self, view->channel);
+    if (channel == NULL || !channel->comeback.has_kept) {
+        return handle_ack(self, view, owner);
+    }
+    LOCAL_BUF(body);
+    struct pb_field field;
+    for (struct span rest = view->body, start = rest; pb_next(&rest, &field) == 1; start = rest) {
+        if (field.number != ACK__NACKS || nack_view(field.bytes).reject) {
+            buf_append(&body, span_make(start.data, start.size - rest.size));
+        }
+    }
+    struct frame_view without_nacks = *view;
+    without_nacks.body = buf_span(&body);
+    return handle_ack(self, &without_nacks, NULL);
+}
+
 /* Answer an Ack or Extend, or repeat it at the next leader. Returns false if it has failed. */
 static bool report_end(struct request *request, enum bus_outcome outcome,
                        const struct bus_message *reply)
@@ -36,7 +57,7 @@ static bool report_end(struct request *request, enum bus_outcome outcome,
     if (!is_ok && channel != NULL && channel->comeback.is_keeping &&
         deferred_repeat(channel, request,
                         is_ack ? RAILGUN__FRAME__BODY_ACK : RAILGUN__FRAME__BODY_EXTEND,
-                        is_ack ? handle_ack : handle_extend) == 0) {
+                        is_ack ? handle_ack_again : handle_extend) == 0) {
         if (is_ack) {
             struct ack_view ack = ack_view(buf_span(&request->keep));
             ledger_unack(&channel->comeback.ledger, &ack);
@@ -77,7 +98,7 @@ static void note_passed(struct channel *channel, const struct frame_view *view)
     if (view->field == RAILGUN__FRAME__BODY_ACK && comeback->token != 0) {
         struct ack_view ack = ack_view(view->body);
         if (ack.epoch == 0 || comeback->epoch == 0 || ack.epoch == comeback->epoch) {
-            ledger_ack(&comeback->ledger, &ack);
+            ledger_ack(&comeback->ledger, &ack, loop_now_ms(channel->session->frontd->loop));
             moves_let_go(channel);
         }
     }

@@ -26,12 +26,14 @@ static void cancel_done(struct request *request, enum bus_outcome outcome,
     if (request->session == NULL) {
         return;
     }
-    bool has_lease =
-        outcome == BUS_OK && reply->status == 0 && cancel_ok_view(reply->meta).has_lease;
+    if (channel != NULL && channel->sm.state == CHANNEL_DRAINING && outcome == BUS_OK &&
+        reply->status == ERR_NOT_LEADER && channel->logd == request->upstream) {
+        channel_follow_leader(channel); /* the refusal has come before the news */
+        channel = channels_find(frontd->channels, request->consumer);
+    }
     if (channel != NULL && channel->sm.state != CHANNEL_DRAINING &&
         channel->sm.state != CHANNEL_CLOSING) { /* the leader has changed meanwhile */
-        if (!has_lease &&
-            deferred_repeat(channel, request, RAILGUN__FRAME__BODY_CANCEL, cancel_consumer) == 0) {
+        if (deferred_repeat(channel, request, RAILGUN__FRAME__BODY_CANCEL, cancel_consumer) == 0) {
             return;
         }
         channel_detach(frontd, channel->logd, channel->consumer, false);

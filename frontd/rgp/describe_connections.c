@@ -14,6 +14,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
+#include "frontd/base/line.h"
 #include "frontd/topics/neighbours/neighbours.h"
 #include "frontd/rgp/gathering.h"
 #include "frontd/session/audit.h"
@@ -93,20 +94,26 @@ void describe_connections_on_ask(struct frontd *frontd, const struct bus_message
     bus_answer(frontd->bus, message->ticket, message->type, buf_span(&meta));
 }
 
-/* `number` is the name of the frontd (common/bus/numbers.h). */
+/* `number` is the name of the frontd (common/bus/numbers.h). `keep` has the ID of the connection
+ * that is to be closed. */
 static void part_done(struct request *part, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
     struct buf *out = &part->gathering->parts;
     uint32_t name = (uint32_t) part->number;
+    uint64_t node = name_node(name) != 0 ? name_node(name) : part->frontd->node;
+    const char *id_start = STR_FORMAT(ID_SIZE, "%" PRIu64 "-frontd-%u-", node, name_instance(name));
     size_t whole = pb_begin(out, DESCRIBE_OK__FRONTDS);
-    pb_append_varint(out, FRONTD_CONNECTIONS__NODE,
-                     name_node(name) != 0 ? name_node(name) : part->frontd->node);
+    pb_append_varint(out, FRONTD_CONNECTIONS__NODE, node);
     size_t daemon = pb_begin(out, FRONTD_CONNECTIONS__DAEMON);
     buf_printf(out, "frontd-%u", name_instance(name));
     pb_end(out, daemon);
     if (outcome == BUS_OK && reply->status == 0) {
         buf_append(out, reply->meta);
+        if (line_has_lost_answer(part) &&
+            span_begins_with(buf_span(&part->keep), span_of(id_start))) {
+            pb_append_varint(out, FRONTD_CONNECTIONS__COUNT, 1); /* an earlier attempt closed it */
+        }
     }
     pb_end(out, whole);
     gathering_part_over(part->gathering);
@@ -134,8 +141,11 @@ static void ask_all(struct gathering *gathering, struct span text, bool closes)
     for (unsigned cursor = 0; (number = neighbours_next(frontd->neighbours, &cursor)) >= 0;) {
         struct request *part = gathering_part(gathering, part_done);
         part->number = numbers_name(&frontd->frontds, (unsigned) number);
-        neighbours_ask(frontd->neighbours, (unsigned) number, part,
-                       RAILGUN__BUS_TYPE__BUS_CONNECTIONS, buf_span(&ask), NULL, ASK_TIMEOUT_MS);
+        buf_append(&part->keep, closes ? text : span_of(""));
+        struct bus_outgoing question = {.type = RAILGUN__BUS_TYPE__BUS_CONNECTIONS,
+                                        .meta = buf_span(&ask)};
+        neighbours_ask_patiently(frontd->neighbours, (unsigned) number, part, &question,
+                                 ASK_TIMEOUT_MS);
     }
     gathering_part_over(gathering);
 }

@@ -261,6 +261,7 @@ static void attach_encode(struct buf *out, struct channel *channel,
         .tells_busy = consume->tells_busy,
         .passive = consume->passive || channel->is_leaving,
         .sole = consume->sole,
+        .takes_lease = consume->takes_lease,
     };
     log_attach_view_write(out, &attach);
 }

@@ -60,7 +60,7 @@ void comeback_append(const struct channel *channel, struct span group_spec, stru
         size_t claim = pb_begin(attach, LOG_ATTACH__COMEBACK);
         VIEW_WRITE(attach, comeback, WITH(epoch, self->epoch), WITH(planned, self->is_planned),
                    .token = self->token, .has_reports = comeback_has_work(channel));
-        ledger_append(&self->ledger, attach);
+        ledger_append(&self->ledger, attach, loop_now_ms(channel->session->frontd->loop));
         pb_end(attach, claim);
     }
 }
@@ -132,6 +132,7 @@ void comeback_end(struct channel *channel, struct span consume_ok, bool is_first
     LOCAL_BUF(body);
     bool must_tell = !is_first && channel->consume.returns && ok.token != self->token;
     self->token = ok.token;
+    self->has_kept = ok.kept;
     self->is_keyed = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
     self->ledger.is_transactional = ok.transactional;
     self->ledger.is_strict = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE &&
@@ -158,7 +159,7 @@ void comeback_give_up(struct channel *channel)
 {
     struct comeback *self = &channel->comeback;
     struct session *session = channel->session;
-    self->is_keeping = false;
+    self->is_keeping = self->has_kept = false;
     ledger_drop_held(&self->ledger);
     deferred_resume(channel);
     if (channel->sm.state == CHANNEL_REATTACHING) { /* that attempt still names the messages */

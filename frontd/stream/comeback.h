@@ -27,6 +27,7 @@ struct session;
 struct comeback {
     uint64_t token;  /* of its member; 0: it cannot return */
     bool is_keeping; /* it has no member now, and the client has not been told */
+    bool has_kept;   /* its last return has succeeded, so logd has followed the ledger */
     struct ledger ledger;
     bool is_keyed;           /* its group is: if messages are lost, the channel ends */
     bool is_back;            /* the consumer was attached before, here or on another connection */

@@ -10,6 +10,9 @@
 
 enum { HELD_RANGES_MAX = 16384, DONE_RANGES_MAX = 1024 };
 
+/* The values in `done`. A delay adds its due time, multiplied by DONE_KIND_COUNT. */
+enum { DONE_ACKED, DONE_REJECTED, DONE_DELAYED, DONE_DELAYED_UNCOUNTED, DONE_KIND_COUNT };
+
 #define EVENT(name) RAILGUN__GROUP_EVENT__TYPE__EVENT_##name
 
 static struct ranges *ranges_of(struct view_list list)
@@ -73,19 +76,40 @@ void ledger_delivered(struct ledger *self, const struct hot_delivery *delivery)
     bound(self);
 }
 
-static void acknowledge(struct ledger *self, uint64_t first, uint64_t last)
+/* Move the held ones of these messages to `done`. Returns their number. */
+static uint64_t note_done(struct ledger *self, uint64_t first, uint64_t last, uint64_t value)
 {
     struct range held;
     for (uint64_t at = first;
          at <= last && ranges_find_from(self->held, at, &held) && held.first <= last;
          at = held.last + 1) {
-        ranges_set(self->done[0], max_u64(at, held.first), min_u64(last, held.last), 0);
+        ranges_set(self->done[0], max_u64(at, held.first), min_u64(last, held.last), value);
     }
-    self->finished += let_go(self, first, last);
     if (ranges_count(self->done[0]) >= DONE_RANGES_MAX) {
         ranges_destroy(&self->done[1]);
         self->done[1] = self->done[0];
         self->done[0] = ranges_new();
+    }
+    return let_go(self, first, last);
+}
+
+static void acknowledge(struct ledger *self, uint64_t first, uint64_t last)
+{
+    self->finished += note_done(self, first, last, DONE_ACKED);
+}
+
+/* Any other nack needs no repeat: logd takes back all messages that the consumer does not name. */
+static void note_nack(struct ledger *self, const struct nack_view *nack, uint64_t now_ms)
+{
+    struct offset_range_view range = offset_range_view(nack->range);
+    if (nack->reject) {
+        self->finished += note_done(self, range.first, range.last, DONE_REJECTED);
+    } else if (nack->delay_ms != 0) {
+        uint64_t due_ms = now_ms + min_u64(nack->delay_ms, UINT32_MAX);
+        uint64_t kind = nack->no_count ? DONE_DELAYED_UNCOUNTED : DONE_DELAYED;
+        note_done(self, range.first, range.last, due_ms * DONE_KIND_COUNT + kind);
+    } else {
+        let_go(self, range.first, range.last);
     }
 }
 
@@ -103,16 +127,14 @@ static bool is_refused(const struct ledger *self, const struct ack_view *ack)
            (uint64_t) ack->ranges.count + ack->nacks.count > HOT_ACK_RANGES_MAX;
 }
 
-void ledger_ack(struct ledger *self, const struct ack_view *ack)
+void ledger_ack(struct ledger *self, const struct ack_view *ack, uint64_t now_ms)
 {
     struct hot_range run;
     if (is_refused(self, ack)) {
         return;
     }
     VIEW_EACH (nack, nack, ack->nacks) {
-        struct offset_range_view range = offset_range_view(nack.range);
-        uint64_t count = let_go(self, range.first, range.last);
-        self->finished += nack.reject ? count : 0;
+        note_nack(self, &nack, now_ms);
         self->is_rewinding = self->is_strict;
     }
     for (struct view_list rest = ack->ranges; hot_range_next(&rest, &run);) {
@@ -154,6 +176,7 @@ void ledger_answered(struct ledger *self, struct span ack_ok)
 {
     VIEW_EACH (ack_result, result, ack_ok_view(ack_ok).results) {
         if (result.code == (uint32_t) -ERR_BAD_CONFIG && result.first <= result.last) {
+            undo(self, result.first, result.last);
             ranges_set(self->held, result.first, result.last, 0);
         }
     }
@@ -201,16 +224,28 @@ bool ledger_is_sure(const struct ledger *self)
     return !self->is_rewinding && self->forgotten == 0;
 }
 
-static void append_all(struct buf *out, uint32_t number, const struct ranges *ranges)
+static void append_done(const struct ranges *done, struct buf *out, uint64_t now_ms)
 {
-    RANGE_EACH (run, ranges) {
-        range_append(out, number, run.first, run.last);
+    RANGE_EACH (run, done) {
+        uint64_t kind = run.value % DONE_KIND_COUNT;
+        uint64_t delay_ms = max_u64(run.value / DONE_KIND_COUNT, now_ms) - now_ms;
+        if (kind == DONE_ACKED) {
+            range_append(out, COMEBACK__DONE, run.first, run.last);
+        } else if (kind == DONE_REJECTED || delay_ms != 0) {
+            size_t nack = pb_begin(out, COMEBACK__NACKS);
+            range_append(out, NACK__RANGE, run.first, run.last);
+            VIEW_WRITE(out, nack, .reject = kind == DONE_REJECTED, .delay_ms = delay_ms,
+                       .no_count = kind == DONE_DELAYED_UNCOUNTED);
+            pb_end(out, nack);
+        }
     }
 }
 
-void ledger_append(const struct ledger *self, struct buf *out)
+void ledger_append(const struct ledger *self, struct buf *out, uint64_t now_ms)
 {
-    append_all(out, COMEBACK__HELD, self->held);
-    append_all(out, COMEBACK__DONE, self->done[0]);
-    append_all(out, COMEBACK__DONE, self->done[1]);
+    RANGE_EACH (run, self->held) {
+        range_append(out, COMEBACK__HELD, run.first, run.last);
+    }
+    append_done(self->done[0], out, now_ms);
+    append_done(self->done[1], out, now_ms);
 }

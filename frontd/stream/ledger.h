@@ -1,5 +1,6 @@
-/* ledger: which messages a consumer holds, and which it has acknowledged lately. frontd sees it in
- * the frames that it passes on, and tells it to the stream's next leader (comeback.h). */
+/* ledger: which messages a consumer holds, and which it has acknowledged, rejected or delayed
+ * lately. frontd learns this from the frames that it passes on, and reports it to the stream's next
+ * leader (comeback.h). */
 #ifndef FRONTD_STREAM_LEDGER_H
 #define FRONTD_STREAM_LEDGER_H
 
@@ -22,7 +23,7 @@ void ledger_init(struct ledger *self, const struct comeback_view *comeback);
 void ledger_release(struct ledger *self);
 
 void ledger_delivered(struct ledger *self, const struct hot_delivery *delivery);
-void ledger_ack(struct ledger *self, const struct ack_view *ack);
+void ledger_ack(struct ledger *self, const struct ack_view *ack, uint64_t now_ms);
 /* This Ack will be sent again, and its answer must be true: until then, its messages are held. */
 void ledger_unack(struct ledger *self, const struct ack_view *ack);
 /* The consumer keeps what it could not reject. */
@@ -37,7 +38,7 @@ void ledger_clear(struct ledger *self);
 
 /* Does `held` have all that the client takes for its own? */
 bool ledger_is_sure(const struct ledger *self);
-/* Append `held` and `done` of a Comeback. */
-void ledger_append(const struct ledger *self, struct buf *out);
+/* Append `held`, `done` and `nacks` of a Comeback. */
+void ledger_append(const struct ledger *self, struct buf *out, uint64_t now_ms);
 
 #endif

@@ -53,6 +53,9 @@ void attach_destroy(struct groups *self, struct attach **attach)
 static struct member *attach_member(struct groups *self, struct attach *attach,
                                     struct hosted *hosted, bool *ret_is_kept)
 {
+    if (!attach->ask.is_new_channel) {
+        aways_undo_lease(self, hosted, attach->comeback.token);
+    }
     struct member *member = away_return(self, hosted, &attach->comeback);
     *ret_is_kept = member != NULL;
     if (member == NULL) {
@@ -91,6 +94,7 @@ static void attach_accept(struct groups *self, struct attach *attach, struct hos
     struct member *member = attach_member(self, attach, hosted, &is_kept);
     group_identify(hosted->group, &member->share, attach->ask.identity);
     member->takes_skips = attach->ask.takes_skips;
+    member->away.takes_lease = attach->ask.takes_lease;
     member->share.tells_busy = attach->ask.tells_busy;
     member->counts_remaining = attach->ask.counts_remaining;
     member->share.is_jetstream = attach->ask.has_strict_deadlines ? attach->ask.strict_deadlines
@@ -121,7 +125,8 @@ static void attach_accept(struct groups *self, struct attach *attach, struct hos
         .group = span_of(hosted->is_in_memory ? state->name : ""),
         .transactional = member->share.is_transactional,
         .token = member->token,
-        .kept = is_kept,
+        .kept = is_kept ||
+                (!attach->ask.is_new_channel && away_has_lost_nothing(member, &attach->comeback)),
     };
     struct buf *meta = &self->meta;
     buf_reset(meta);
@@ -137,6 +142,7 @@ static void attach_accept(struct groups *self, struct attach *attach, struct hos
     groups_answer(self, attach->ticket, attach->type, meta);
     groups_tell_paused(self, member);
     away_note_first(member);
+    self->flush_now |= member->away.noted != 0; /* so its first message need not wait */
     groups_touched(self, hosted);
 }
 

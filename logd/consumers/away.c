@@ -38,6 +38,7 @@ static void unnote(struct member *member)
         note_left(member->hosted, member->away.noted);
         member->away.noted = 0;
     }
+    member->away.may_get_messages = false;
 }
 
 static void append_held(const struct member *member, struct buf *out)
@@ -139,10 +140,42 @@ static void token_put(struct member *member, uint64_t token)
     hash64_put(aways->by_token, token, member);
 }
 
+bool away_awaits_holder(struct member *member)
+{
+    struct group *group = member->hosted->group;
+    const struct hash64 *logged = group_replicated(group)->holders.by_token;
+    struct away *away = &member->away;
+    away->may_get_messages =
+        away->may_get_messages || member->token == 0 || away->takes_lease ||
+        (away->noted != 0 && logged != NULL && hash64_get(logged, member->token) != NULL);
+    if (away->may_get_messages) {
+        return false;
+    }
+    if (away->noted == 0) {
+        away_note(member);
+    }
+    group_await_holder(group, &member->share, true);
+    groups_sync_holder(member->groups, member->token);
+    return true;
+}
+
+void aways_holder_logged(struct groups *self, uint64_t token)
+{
+    struct member *member = token_find(self, token);
+    if (member != NULL) {
+        member->away.may_get_messages = true;
+        group_await_holder(member->hosted->group, &member->share, false);
+        groups_touched(self, member->hosted);
+    }
+}
+
 void away_set_token(struct member *member, uint32_t return_ms)
 {
     bool was_noted = member->away.noted != 0;
     unnote(member);
+    if (member->share.awaits_holder) {
+        group_await_holder(member->hosted->group, &member->share, false);
+    }
     if (member->token != 0) {
         hash64_remove(member->groups->aways.by_token, member->token);
         member->token = 0;
@@ -220,6 +253,16 @@ void aways_drop_unknown(struct groups *self, uint64_t frontd, uint64_t consumer,
             member_destroy(&member, false);
             return;
         }
+    }
+}
+
+void aways_undo_lease(struct groups *self, const struct hosted *hosted, uint64_t token)
+{
+    struct member *member = self->leases != NULL ? hash64_get(self->leases, token) : NULL;
+    if (member != NULL && member->hosted == hosted && token_find(self, token) == NULL) {
+        lease_end(member);
+        token_put(member, token);
+        absence_begin(member);
     }
 }
 
@@ -342,6 +385,18 @@ static struct ranges *ranges_of(struct view_list list)
     return ranges;
 }
 
+static struct group_return said_of(const struct comeback_view *comeback, uint64_t unsure_end)
+{
+    return (struct group_return){ranges_of(comeback->held), ranges_of(comeback->done),
+                                 comeback->nacks, unsure_end};
+}
+
+static void said_release(struct group_return *said)
+{
+    ranges_destroy(&said->held);
+    ranges_destroy(&said->done);
+}
+
 /* An older library has no token, but its epoch shows that the group need not wait any longer. */
 static void replace_active(struct groups *self, const struct hosted *hosted, uint64_t epoch)
 {
@@ -383,15 +438,13 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
         member_unlink(member);
         absence_begin(member);
     }
-    struct group_return said = {ranges_of(comeback->held), ranges_of(comeback->done),
-                                member->away.unsure_end};
+    struct group_return said = said_of(comeback, member->away.unsure_end);
     uint64_t acked = member->share.acked;
     groups_tick(self, hosted);
     absence_end(member);
     bool is_kept =
         group_return(hosted->group, &member->share, &said) && may_go_on(member, comeback);
-    ranges_destroy(&said.held);
-    ranges_destroy(&said.done);
+    said_release(&said);
     *self->count->acked += member->share.acked - acked;
     member->comes_back = false;
     member->knows_handover = false;
@@ -399,4 +452,16 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
         member_destroy(&member, false);
     }
     return member;
+}
+
+bool away_has_lost_nothing(const struct member *member, const struct comeback_view *comeback)
+{
+    struct group *group = member->hosted->group;
+    if (comeback->token == 0 || group_replicated(group)->limits.is_exclusive) {
+        return false;
+    }
+    struct group_return said = said_of(comeback, 0);
+    bool has_all = group_has_all_reports(group, &member->share, &said);
+    said_release(&said);
+    return has_all;
 }

@@ -6,8 +6,9 @@
  *         ▲                                        │  ▲
  *         └──────── Comeback with the token ───────┘  └── a new leader finds its Holder in the log
  *
- * The log lags a little, so a new leader first *gathers* the members: it delivers nothing until all
- * have said what they hold, or a short time is over. Leases have Holders, too, and simply go on.
+ * A member gets its first message only when its Holder is in the log, so every new leader knows it.
+ * What it holds is logged a little later. So a new leader first *gathers* the members: it delivers
+ * nothing until all have said what they hold, or a short time is over. Leases have Holders, too.
  * A seek ends all tokens, so that no earlier acknowledgement counts after it. */
 #ifndef LOGD_CONSUMERS_AWAY_H
 #define LOGD_CONSUMERS_AWAY_H
@@ -33,11 +34,13 @@ struct away {
     uint32_t return_ms; /* how long it may be away */
     uint64_t frontd;    /* the epoch of the frontd that attached it last */
     uint64_t since_ms;
-    uint64_t unsure_end;  /* as in struct group_return */
-    bool is_awaited;      /* its group delivers nothing */
-    bool follows_drain;   /* it goes away when the time for its drain is over */
-    uint64_t noted;       /* the token or lease of its Holder; 0: it has none */
-    uint64_t noted_taken; /* two sums that show whether the Holder is out of date */
+    uint64_t unsure_end;   /* as in struct group_return */
+    bool is_awaited;       /* its group delivers nothing */
+    bool follows_drain;    /* it goes away when the time for its drain is over */
+    bool takes_lease;      /* it needs no Holder before that of its lease */
+    bool may_get_messages; /* its Holder is in the log, or it does not wait for that */
+    uint64_t noted;        /* the token or lease of its Holder; 0: it has none */
+    uint64_t noted_taken;  /* two sums that show whether the Holder is out of date */
     uint64_t noted_kept;
 };
 
@@ -56,14 +59,24 @@ void away_set_token(struct member *member, uint32_t return_ms);
 void away_note(struct member *member);
 /* The same if it has none yet, and should have one. */
 void away_note_first(struct member *member);
+/* Call it before a delivery. If it returns true, the member gets nothing until its Holder is in
+ * the log. */
+bool away_awaits_holder(struct member *member);
+/* That wait is over, also if the log has no room. */
+void aways_holder_logged(struct groups *self, uint64_t token);
 /* The member has lost its server. If it has nothing to return for, it is destroyed. */
 void away_begin(struct member *member);
 /* Returns the member to which this consumer returns, without a link; NULL: it needs a new one. */
 struct member *away_return(struct groups *self, struct hosted *hosted,
                            const struct comeback_view *comeback);
+/* Is this new member as good as the one to which its consumer wanted to return? */
+bool away_has_lost_nothing(const struct member *member, const struct comeback_view *comeback);
 /* frontd repeats an attach whose answer it has missed. Destroy the member that the earlier attempt
  * has made: nobody knows its token. `token` is the one that the consumer knows. */
 void aways_drop_unknown(struct groups *self, uint64_t frontd, uint64_t consumer, uint64_t token);
+/* frontd has missed the answer that granted a lease, and attaches the consumer again. The lease has
+ * the number of the token: turn it back into a member that is away. */
+void aways_undo_lease(struct groups *self, const struct hosted *hosted, uint64_t token);
 /* The member is about to leave its group. */
 void away_forget(struct member *member);
 

@@ -145,6 +145,7 @@ struct sync_ack {
     struct buf reply;
     struct buf change; /* a StampedChange that is not proposed yet; else empty */
     struct slice page; /* only for a Read */
+    uint64_t token;    /* not 0: no request waits, but the member with this token (away.h) */
 };
 
 struct groups_counters { /* pointers into the metrics */
@@ -405,6 +406,8 @@ bool groups_hear_gateway(struct groups *self, const struct log_group_control_vie
 /* In lease.c: answer a LogDetach that asks for a lease. Returns true if the member got one; else
  * the caller removes the member. */
 bool lease_begin(struct member *member, const struct bus_message *message);
+/* Take the member out of the leases. It keeps its messages. */
+void lease_end(struct member *member);
 /* The lease of this Holder goes on. The member holds its messages already. */
 void lease_restore(struct member *member, const struct holder_view *holder);
 /* The member that holds this leased message of the group; NULL: none. `hosted` may be NULL. */
@@ -465,6 +468,8 @@ void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struc
 /* The same for a Read, after a group has changed. It gets its page even if the log fails. */
 void groups_sync_page(struct groups *self, uint64_t ticket, struct span meta,
                       const struct slice *page);
+/* The same for a member's Holder: calls aways_holder_logged. */
+void groups_sync_holder(struct groups *self, uint64_t token);
 /* Propose the changes of all groups now. Errors as in stream_propose_control. */
 int groups_propose_changes(struct groups *self);
 /* ACKS entries up to `index` are applied. */

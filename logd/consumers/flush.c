@@ -11,13 +11,22 @@
 
 /* --- sync acknowledgements --- */
 
+/* A leader that cannot write, such as on a full disk, still grants leases and ends drains. */
+static bool needs_no_log(const struct sync_ack *sync, int error)
+{
+    return sync->type == RAILGUN__BUS_TYPE__BUS_LOG_DETACH && error != ERR_NOT_LEADER &&
+           error != ERR_STREAM_DELETED;
+}
+
 static void sync_answer(struct groups *self, struct sync_ack *sync, int error)
 {
     if (sync->type == RAILGUN__BUS_TYPE__BUS_LOG_READ) {
         answer_ok(stream_logd(self->stream), sync->ticket, sync->type, buf_span(&sync->reply),
                   &sync->page);
         slice_release(&sync->page);
-    } else if (error != 0) {
+    } else if (sync->token != 0) {
+        aways_holder_logged(self, sync->token);
+    } else if (error != 0 && !needs_no_log(sync, error)) {
         groups_refuse(self, sync->ticket, error, NULL);
     } else if (sync->index == 0) { /* no entry has shown that this replica still leads */
         read_index_answer(self->stream, sync->ticket, sync->type, buf_span(&sync->reply), NULL);
@@ -53,16 +62,27 @@ void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struc
     }
 }
 
-void groups_sync_page(struct groups *self, uint64_t ticket, struct span meta,
-                      const struct slice *page)
+static struct sync_ack *sync_with_next_flush(struct groups *self, struct sync_ack fields)
 {
-    struct sync_ack *sync = MEM_NEW(struct sync_ack);
-    *sync = (struct sync_ack){
-        .ticket = ticket, .type = RAILGUN__BUS_TYPE__BUS_LOG_READ, .page = slice_ref(page)};
-    buf_append(&sync->reply, meta);
+    struct sync_ack *sync = mem_copy(&fields, sizeof(fields));
     list_push_back(&self->syncs, &sync->node);
     self->sync_count++;
     self->flush_now = true;
+    return sync;
+}
+
+void groups_sync_page(struct groups *self, uint64_t ticket, struct span meta,
+                      const struct slice *page)
+{
+    struct sync_ack fields = {
+        .ticket = ticket, .type = RAILGUN__BUS_TYPE__BUS_LOG_READ, .page = slice_ref(page)};
+    buf_append(&sync_with_next_flush(self, fields)->reply, meta);
+}
+
+void groups_sync_holder(struct groups *self, uint64_t token)
+{
+    sync_with_next_flush(self, (struct sync_ack){.token = token});
+    logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
 
 void groups_sync_applied(struct groups *self, uint64_t index)

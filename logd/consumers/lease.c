@@ -1,6 +1,6 @@
 /* lease: members that hold messages without a consumer. Such a member gets no further deliveries,
  * so its random number and an offset name exactly one delivery. It ends when it holds nothing.
- * The next leader finds it in the log (away.h). */
+ * A lease is granted when it is in the log, where the next leader finds it (away.h). */
 
 #include "common/base/bytes.h"
 #include "common/base/rand.h"
@@ -87,10 +87,10 @@ bool lease_begin(struct member *member, const struct bus_message *message)
         groups_refuse(self, message->ticket, ERR_QUOTA, NULL);
         return false;
     }
-    uint64_t number;
-    do {
+    uint64_t number = member->token; /* see aways_undo_lease */
+    while (number == 0 || (self->leases != NULL && hash64_get(self->leases, number) != NULL)) {
         number = entropy_u64();
-    } while (number == 0 || (self->leases != NULL && hash64_get(self->leases, number) != NULL));
+    }
     member_unlink(member);
     away_forget(member);
     lease_open(member, number, lease_length_ms(hosted, log_detach_view(message->meta).lease_ms));
@@ -102,11 +102,19 @@ bool lease_begin(struct member *member, const struct bus_message *message)
 
     bytes_put_u64(lease, member->lease);
     bytes_put_u64(lease + 8, group_tag(self, hosted));
-    buf_reset(&self->meta);
-    VIEW_WRITE(&self->meta, cancel_ok, WITH(lease, span_make(lease, sizeof lease)),
+    LOCAL_BUF(reply);
+    VIEW_WRITE(&reply, cancel_ok, WITH(lease, span_make(lease, sizeof lease)),
                WITH(lease_ms, member->lease_ms));
-    groups_answer(self, message->ticket, message->type, &self->meta);
+    groups_sync_wait(self, message->ticket, message->type, &reply);
     return true;
+}
+
+void lease_end(struct member *member)
+{
+    hash64_remove(member->groups->leases, member->lease);
+    list_remove(&member->lease_node);
+    ranges_destroy(&member->lease_ends);
+    member->lease = member->lease_ms = 0;
 }
 
 static void lease_expire(struct member *member, uint64_t now_ms)

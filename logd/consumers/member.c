@@ -150,9 +150,7 @@ void member_destroy(struct member **self, bool is_lost)
     if (member->link != NULL) {
         member_unlink(member);
     } else if (member->lease_ends != NULL) {
-        hash64_remove(member->groups->leases, member->lease);
-        list_remove(&member->lease_node);
-        ranges_destroy(&member->lease_ends);
+        lease_end(member);
     }
     MEM_FREE(member->owed);
     MEM_FREE(member->name);
@@ -212,6 +210,17 @@ static void groups_drain(struct groups *self, struct member *member,
     groups_touched(self, member->hosted);
 }
 
+/* Answer the drain when the member's acknowledgements are durable. So no crash brings back the
+ * messages of a consumer that has left in order. */
+static void groups_drain_confirm(struct groups *self, struct member *member)
+{
+    LOCAL_BUF(reply);
+    if (member->hosted != NULL && !member->hosted->is_in_memory && member->share.acked != 0) {
+        groups_sync_wait(self, member->drain_ticket, member->drain_type, &reply);
+        member->drain_ticket = 0;
+    }
+}
+
 uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
@@ -224,6 +233,7 @@ uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
             away_begin(member);
         } else if (member->hosted == NULL || ranges_total(member->share.held) == 0 ||
                    now_ms >= member->drain_until_ms) {
+            groups_drain_confirm(self, member);
             member_destroy(&member, false);
         } else if (member->drain_until_ms < next_ms) {
             next_ms = member->drain_until_ms;

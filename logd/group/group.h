@@ -70,7 +70,8 @@ struct group_member {
     bool is_blocked;  /* the link to the consumer is full */
     bool is_draining; /* the member leaves when it holds nothing */
     bool stands_by;   /* another consumer of its queue is the active one */
-    bool is_away;     /* see keep.h */
+    bool is_away;     /* these two: see keep.h */
+    bool awaits_holder;
     /* Keyed groups: messages were taken from it. It must leave before its next report is handled,
      * which could free a key too early. */
     bool is_stale;

@@ -124,6 +124,12 @@ static void believe(struct group *self, struct group_member *member, const struc
 
 /* --- going and returning --- */
 
+void group_await_holder(struct group *self, struct group_member *member, bool awaits_holder)
+{
+    member->awaits_holder = awaits_holder;
+    group_member_changed(self, member);
+}
+
 void group_go_away(struct group *self, struct group_member *member)
 {
     member->is_away = true;
@@ -167,6 +173,53 @@ static void settle_done(struct group *self, struct group_member *member, const s
             rest.first = part.last + 1;
         }
     }
+}
+
+/* A new leader's log may lack the deliveries of these messages. If it has a failure of a message,
+ * the delay may be logged and released already. */
+static void believe_nacked(struct group *self, struct group_member *member, struct range rest,
+                           bool is_reject)
+{
+    if (self->keys != NULL || rest.first > rest.last) {
+        return;
+    }
+    cursor_catch_up(self, rest.last);
+    for (struct range part; patch_next_run(self->ready, &rest, &part); rest.first = part.last + 1) {
+        if (group_tries_at(self, part.first, part.last, &part.last).failed == 0 || is_reject) {
+            group_restore_held(self, member, part.first, part.last);
+        }
+    }
+}
+
+/* Carry out a nack for the messages that the member still holds. As in settle_done, the nack may be
+ * older than the replay of a dead letter. */
+static void repeat_nack(struct group *self, struct group_member *member,
+                        const struct nack_view *said, uint64_t unsure_end)
+{
+    struct offset_range_view range = offset_range_view(said->range);
+    struct range rest = {.first = max_u64(range.first, self->floor + 1), .last = range.last};
+    struct group_nack nack = {
+        .no_count = said->no_count,
+        .has_delay = true,
+        .delay_ms = min_u64(said->delay_ms, self->state.limits.delay_ms_max),
+    };
+    struct ack_results unused = {0};
+    if (unsure_end != 0) {
+        struct range unsure = {.first = rest.first, .last = min_u64(rest.last, unsure_end - 1)};
+        believe_nacked(self, member, unsure, said->reject);
+    }
+    for (struct range part; patch_next_run(member->held, &rest, &part);
+         rest.first = part.last + 1) {
+        if (group_is_reopened(self, part.first, part.last, &part.last)) {
+            continue;
+        }
+        if (said->reject) {
+            group_handle_range(self, member, GROUP_REJECT, part.first, part.last, &unused);
+        } else {
+            group_handle_nack(self, member, &nack, part.first, part.last, &unused);
+        }
+    }
+    ack_results_release(&unused);
 }
 
 /* The deadlines of the named messages begin again. The others are given back. */
@@ -235,6 +288,11 @@ bool group_return(struct group *self, struct group_member *member, const struct 
         undo_after_gap(self, member, said);
     }
     settle_done(self, member, said->done);
+    if (!exclusive_is_strict(self)) {
+        VIEW_EACH (nack, nack, said->nacks) {
+            repeat_nack(self, member, &nack, said->unsure_end);
+        }
+    }
     if (said->unsure_end != 0) {
         believe(self, member, said->held, said->unsure_end, true);
     }
@@ -247,4 +305,25 @@ bool group_return(struct group *self, struct group_member *member, const struct 
     group_set_busy(self, member, false, 0);
     INVARIANT_SLOW(group_check_step(self));
     return is_in_order(self, member, said->held);
+}
+
+bool group_has_all_reports(const struct group *self, const struct group_member *member,
+                           const struct group_return *said)
+{
+    struct ranges *nacked = ranges_new();
+    VIEW_EACH (nack, nack, said->nacks) {
+        struct offset_range_view range = offset_range_view(nack.range);
+        struct range rest = {.first = range.first, .last = min_u64(range.last, GROUP_OFFSET_MAX)};
+        if (rest.first <= rest.last) {
+            ranges_set(nacked, rest.first, rest.last, 0);
+        }
+        for (struct range part; !nack.reject && patch_next_run(self->delayed, &rest, &part);) {
+            ranges_clear_range(nacked, part.first, part.last);
+        }
+    }
+    bool has_all = !has_stale_copy(self, member, said->held) &&
+                   !has_stale_copy(self, member, said->done) &&
+                   !has_stale_copy(self, member, nacked);
+    ranges_destroy(&nacked);
+    return has_all;
 }

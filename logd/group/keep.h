@@ -3,6 +3,7 @@
 #ifndef LOGD_GROUP_KEEP_H
 #define LOGD_GROUP_KEEP_H
 
+#include "common/wire/client.view.h"
 #include "logd/group/group.h"
 
 /* Add an encoded Holder to the group's changes. */
@@ -16,11 +17,15 @@ void group_restore_active(struct group *self, struct group_member *member, uint6
 void group_restore_held(struct group *self, struct group_member *member, uint64_t first,
                         uint64_t last);
 
+/* The member gets no messages while its Holder is on its way into the log. */
+void group_await_holder(struct group *self, struct group_member *member, bool awaits_holder);
+
 void group_go_away(struct group *self, struct group_member *member);
 
 struct group_return {
-    struct ranges *held; /* what the consumer works on */
-    struct ranges *done; /* what it has acknowledged; `held` has the say */
+    struct ranges *held;    /* what the consumer works on */
+    struct ranges *done;    /* what it has acknowledged; `held` has the say */
+    struct view_list nacks; /* Nack: its latest rejections and delays */
     /* An earlier leader may have given it messages below this offset without logging that; 0: this
      * leader knows what it holds. */
     uint64_t unsure_end;
@@ -28,5 +33,9 @@ struct group_return {
 /* The member is back, without credit. It gives back all that it does not name. Returns false if it
  * cannot go on without breaking the group's order: then it must leave. */
 bool group_return(struct group *self, struct group_member *member, const struct group_return *said);
+/* For a consumer whose member has ended: are all messages that it names settled, or delayed as it
+ * has asked? Then it has lost nothing. `member` is its new member. */
+bool group_has_all_reports(const struct group *self, const struct group_member *member,
+                           const struct group_return *said);
 
 #endif

@@ -31,6 +31,7 @@ enum {
     /* While the group has unacknowledged messages, even a fetch without `wait` waits so long: */
     DELIVERY_MS = 200, /* for them to be read */
     ROLE_MS = 4000,    /* for an exclusive group to choose its active member */
+    FETCH_ATTEMPTS_MAX = 3,
 };
 
 /* --- fetch --- */
@@ -39,6 +40,8 @@ struct fetch {
     struct wheel_timer timer;
     uint64_t until_ms; /* the end of `wait` */
     uint64_t lease_ms;
+    struct buf consume;
+    unsigned attempts;
     struct buf deliveries; /* for each Deliver, two sizes, the message, and its batch */
     bool is_attached;
     bool is_due; /* leave as soon as it is attached */
@@ -46,6 +49,23 @@ struct fetch {
     bool is_paused;
     bool has_backlog;
 };
+
+static void fetch_join(struct web_call *call)
+{
+    struct fetch *self = call->ud;
+    wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
+    buf_reset(&self->deliveries);
+    self->is_attached = self->is_due = self->is_leaving = false;
+    self->attempts++;
+    web_ask(call, CHANNEL, BODY(CONSUME), buf_span(&self->consume));
+}
+
+/* Were the messages lost before they had a lease, such as with the stream's leader? */
+static bool fetch_must_repeat(const struct fetch *self, struct span cancel_ok)
+{
+    return self->deliveries.size != 0 && cancel_ok_view(cancel_ok).lease_ms == 0 &&
+           self->attempts < FETCH_ATTEMPTS_MAX;
+}
 
 static void fetch_leave(struct web_call *call)
 {
@@ -180,12 +200,16 @@ static void fetch_answer(struct web_call *call, const struct gateway_answer *ans
             /* a keyed group has just taken the messages back: the request was not wrong */
             web_respond(call, 200, WEB_JSON,
                         span_of("{\"messages\": [], \"lease_ms\": 0, \"paused\": false}\n"));
-        } else {
+        } else if (cancel_view(body).code != (uint64_t) -ERR_NO_QUORUM || !self->is_leaving) {
             web_fail(call, -(int) cancel_view(body).code, NULL);
         }
         break;
     case BODY(CANCEL_OK):
-        fetch_respond(call, body);
+        if (fetch_must_repeat(self, body)) {
+            fetch_join(call);
+        } else {
+            fetch_respond(call, body);
+        }
         break;
     default:
         break;
@@ -196,6 +220,7 @@ static void fetch_end(struct web_call *call)
 {
     struct fetch *self = call->ud;
     wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
+    buf_release(&self->consume);
     buf_release(&self->deliveries);
 }
 
@@ -220,17 +245,16 @@ static void fetch(struct web_call *call)
         return;
     }
     struct fetch *self = web_use_state(call, &events, sizeof(*self));
-    LOCAL_BUF(consume);
     self->until_ms = loop_now_ms(call->frontd->loop) + wait_ms;
     self->lease_ms = lease_ms;
     wheel_timer_init(&self->timer, fetch_fire, call);
     call->ends_with_client = wait_ms != 0;
-    VIEW_WRITE(&consume, consume, WITH(stream, span_of(web_param(call, "stream"))),
+    VIEW_WRITE(&self->consume, consume, WITH(stream, span_of(web_param(call, "stream"))),
                WITH(group, span_of(web_param(call, "group"))),
                WITH(consumer, span_of(name != NULL ? name : "http")), .takes_skips = true,
-               .whole_topic = true,
+               .whole_topic = true, .takes_lease = true,
                WITH_MESSAGE(credit, credit, WITH(messages, limit), WITH(bytes, FETCH_BYTES)));
-    web_ask(call, CHANNEL, BODY(CONSUME), buf_span(&consume));
+    fetch_join(call);
 }
 
 /* --- ack, nack and extend --- */

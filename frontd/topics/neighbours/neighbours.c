@@ -12,7 +12,7 @@
 #include "common/wire/es.h"
 #include "common/wire/route_lease.h"
 
-#include "frontd/base/upstream.h"
+#include "frontd/base/line.h"
 #include "frontd/topics/routers/routers.h"
 
 enum {
@@ -39,6 +39,7 @@ struct neighbour {
     char name[NAME_SIZE];
     uint32_t node; /* 0: the node of this frontd */
     struct upstream *upstream;
+    struct line line;
     bool is_up;
     uint64_t epoch;      /* of its process, in our last session to it */
     uint64_t stop_epoch; /* of its last process that has announced a stop; 0: none */
@@ -128,6 +129,7 @@ static void neighbours_add(struct neighbours *self, unsigned instance)
         .on_end = neighbour_request_end,
         .ud = neighbour,
     });
+    line_init(&neighbour->line, neighbour->upstream);
     self->all[instance] = neighbour;
 }
 
@@ -172,6 +174,7 @@ static void neighbour_forget(struct neighbour *self)
 static void neighbour_destroy(struct neighbour **self)
 {
     if (*self != NULL) {
+        line_release(&(*self)->line);
         upstream_destroy(&(*self)->upstream);
         neighbour_forget(*self);
         MEM_FREE(*self);
@@ -461,6 +464,15 @@ void neighbours_ask(struct neighbours *self, unsigned frontd, struct request *re
     }
     request->is_session_bound = true;
     upstream_ask(neighbour->upstream, request, &out, timeout_ms);
+}
+
+void neighbours_ask_patiently(struct neighbours *self, unsigned frontd, struct request *request,
+                              const struct bus_outgoing *out, uint64_t timeout_ms)
+{
+    request->skips_absent = true;
+    request->arrived_ms = loop_now_ms(self->frontd->loop);
+    request->deadline_ms = request->arrived_ms + timeout_ms;
+    line_ask(&self->all[frontd]->line, request, out, 0);
 }
 
 /* --- planned stops --- */

@@ -50,6 +50,10 @@ bool neighbours_tell(struct neighbours *self, unsigned frontd, uint16_t type, st
 /* Send a request. Takes it; it ends with BUS_FAILED if there is no session. */
 void neighbours_ask(struct neighbours *self, unsigned frontd, struct request *request,
                     uint16_t type, struct span meta, const struct slice *body, uint64_t timeout_ms);
+/* The same for a neighbour that has a session now. The request is repeated if that session breaks
+ * and another begins in a moment (frontd/base/line.h). */
+void neighbours_ask_patiently(struct neighbours *self, unsigned frontd, struct request *request,
+                              const struct bus_outgoing *out, uint64_t timeout_ms);
 /* Iterate over the neighbours with a session: start with *cursor = 0; returns -1 at the end. */
 int neighbours_next(const struct neighbours *self, unsigned *cursor);
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from laws.verdict import eventually, expect
+from laws.verdict import Refused, eventually, expect
 
 from ..cluster import FAR, LONE, NEAR, Node
 from ..frames import Fields, Link
@@ -11,7 +11,6 @@ from ..scene import EVERY, Case, Scene, batch, operation
 from .records import FIRST, HOUR_MS, payloads, payloads_in
 
 ONE = {"first": 1, "last": 1}
-NOT_DELIVERED = 405
 ALREADY = 201  # tells of no failure: the message is acknowledged
 
 
@@ -68,8 +67,17 @@ def consume_in_new_group(scene: Scene) -> Case:
 
 @operation("consume")
 def consume_in_memory(scene: Scene) -> Case:
+    """Such a group ends with its session. The protocol then asks for a new Consume."""
     request = {"stream": scene.stream(records=3), "ephemeral": True, "start": FIRST}
-    return Case(lambda: take_first(scene.client, request), ["1"])
+
+    def act() -> list[str]:
+        try:
+            return take_first(scene.client, request)
+        except Refused as refusal:
+            expect("EPHEMERAL_LOST" in str(refusal), str(refusal))
+        return take_first(scene.client, request)
+
+    return Case(act, ["1"])
 
 
 @operation("pull")
@@ -109,13 +117,31 @@ def reject(scene: Scene) -> Case:
     )
 
 
+def delaying(scene: Scene, send: Callable[[Fields], object]) -> Case:
+    group = filled_group(scene)
+    take_first(scene.client, group)
+    nack = {"range": ONE, "delay_ms": HOUR_MS}
+    return Case(lambda: send(nack), [], numbers(group, "delayed", "in_flight"), [1, 0], lags=True)
+
+
+@operation("ack")
+def delay(scene: Scene) -> Case:
+    return delaying(scene, lambda nack: problems(scene.client.ask("ack", 1, nacks=nack, sync=True)))
+
+
+@operation()
+def delay_without_an_answer(scene: Scene) -> Case:
+    def send(nack: Fields) -> list[int]:
+        scene.client.write({"channel": 1, "ack": {"nacks": nack}})
+        return problems(scene.client.ask("ack", 1, sync=True))
+
+    return delaying(scene, send)
+
+
 @operation("extend")
 def extend(scene: Scene) -> Case:
-    """A crash can undo a delivery that the log does not have yet. The message then comes again."""
     take_first(scene.client, filled_group(scene, ack_wait_ms=HOUR_MS))
-    return Case(
-        lambda: set(problems(scene.client.ask("extend", 1, ranges=ONE))) - {NOT_DELIVERED}, set()
-    )
+    return Case(lambda: problems(scene.client.ask("extend", 1, ranges=ONE)), [])
 
 
 @operation("cancel")

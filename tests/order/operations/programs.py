@@ -5,7 +5,7 @@ from typing import Any
 from ..cluster import FAR
 from ..scene import Case, Scene, operation
 from .catalog import existing
-from .groups import filled_group
+from .groups import filled_group, numbers
 from .records import payloads
 
 
@@ -49,7 +49,6 @@ def adminctl_publish(scene: Scene) -> Case:
 
 @operation()
 def adminctl_consume(scene: Scene) -> Case:
-    """Its acknowledgement has no `sync`, so a crash may undo it."""
-    filled_group(scene)
+    floor = numbers(filled_group(scene), "floor")
     line = f"consume {scene.name} -g g -n 1"
-    return Case(lambda: [each["offset"] for each in adminctl(scene, line)], [1])
+    return Case(lambda: [each["offset"] for each in adminctl(scene, line)], [1], floor, [1])

@@ -15,7 +15,7 @@ static uint64_t held_after(struct span ack, struct span answer)
     struct ledger ledger;
     ledger_init(&ledger, &comeback);
     ledger.is_transactional = true;
-    ledger_ack(&ledger, &view);
+    ledger_ack(&ledger, &view, 0);
     ledger_answered(&ledger, answer);
     uint64_t held = ranges_total(ledger.held);
     ledger_release(&ledger);
