@@ -91,16 +91,30 @@ def pull(scene: Scene) -> Case:
     return Case(act, ["1"])
 
 
-@operation("ack", layouts=EVERY)
-def ack(scene: Scene) -> Case:
-    group = filled_group(scene)
-    take_first(scene.client, group)
+def acknowledging(scene: Scene, **settings: Any) -> Case:
+    group = filled_group(scene, **settings)
+    take_first(scene.client, group, takes_skips=True)
     return Case(
         lambda: problems(scene.client.ask("ack", 1, ranges=ONE, sync=True)),
         [],
         numbers(group, "floor"),
         [1],
     )
+
+
+@operation("ack", layouts=EVERY)
+def ack(scene: Scene) -> Case:
+    return acknowledging(scene)
+
+
+@operation("ack")
+def ack_in_keyed_group(scene: Scene) -> Case:
+    return acknowledging(scene, mode="MODE_KEYED")
+
+
+@operation("ack")
+def ack_in_exclusive_group(scene: Scene) -> Case:
+    return acknowledging(scene, mode="MODE_EXCLUSIVE")
 
 
 @operation("ack")
@@ -157,10 +171,9 @@ def leave(scene: Scene) -> Case:
     )
 
 
-@operation("txn", layouts=EVERY)
-def commit(scene: Scene) -> Case:
-    group, target = filled_group(scene), scene.stream("out")
-    take_first(scene.client, group, transactional=True)
+def committing(scene: Scene, **settings: Any) -> Case:
+    group, target = filled_group(scene, **settings), scene.stream("out")
+    take_first(scene.client, group, transactional=True, takes_skips=True)
     outputs = {"stream": target, "batch": batch("x")}
     return Case(
         lambda: scene.client.ask("txn", 1, ranges=ONE, outputs=outputs) is not None,
@@ -169,6 +182,16 @@ def commit(scene: Scene) -> Case:
         ([1], ["x"]),
         lags=True,
     )
+
+
+@operation("txn", layouts=EVERY)
+def commit(scene: Scene) -> Case:
+    return committing(scene)
+
+
+@operation("txn")
+def commit_in_keyed_group(scene: Scene) -> Case:
+    return committing(scene, mode="MODE_KEYED")
 
 
 # --- leases ---

@@ -45,3 +45,33 @@ TEST(a_message_that_could_not_be_rejected_stays_in_the_ledger)
                WITH_MESSAGE(results, ack_result, .first = 1, .last = 1, .code = -ERR_BAD_CONFIG));
     ck_assert_uint_eq(held_after(buf_span(&ack), buf_span(&ok)), 1);
 }
+
+/* The nacks of a Comeback, `later_ms` after a consumer has sent this nack for its two messages. */
+static struct view_list nacks_after(struct nack_view nack, uint64_t later_ms, struct buf *out)
+{
+    LOCAL_BUF(bytes);
+    struct comeback_view comeback = comeback_view(VIEW_WRITE(&bytes, comeback, BOTH(held)));
+    struct ledger ledger;
+    ledger_init(&ledger, &comeback);
+    buf_reset(&bytes);
+    struct ack_view ack = ack_view(VIEW_WRITE(&bytes, ack, .nacks_view = &nack));
+    ledger_ack(&ledger, &ack, 5000);
+    buf_reset(out);
+    ledger_append(&ledger, out, 5000 + later_ms);
+    ledger_release(&ledger);
+    comeback = comeback_view(buf_span(out));
+    ck_assert_uint_eq(comeback.held.count + comeback.done.count, 0);
+    return comeback.nacks;
+}
+
+TEST(a_comeback_repeats_rejections_and_the_rest_of_each_delay)
+{
+    LOCAL_BUF(out);
+    struct nack_view delay = {BOTH(range), .delay_ms = 1000, .no_count = true};
+    struct nack_view told = nack_view(view_last_bytes(nacks_after(delay, 400, &out)));
+    ck_assert(told.delay_ms == 600 && told.no_count && !told.reject);
+    ck_assert_uint_eq(nacks_after(delay, 1000, &out).count, 0);
+    ck_assert_uint_eq(nacks_after((struct nack_view){BOTH(range)}, 0, &out).count, 0);
+    struct nack_view reject = {BOTH(range), .reject = true};
+    ck_assert(nack_view(view_last_bytes(nacks_after(reject, 1000000, &out))).reject);
+}

@@ -360,3 +360,41 @@ TEST(what_was_said_before_a_wake_up_is_seen_by_a_turn_after_it)
     ck_assert_int_eq(pthread_join(thread, NULL), 0);
     loop_destroy(&waker.loop);
 }
+
+struct crowd {
+    struct loop *loop;
+    uint64_t newest_input_ms;
+    unsigned calls;
+};
+
+static void on_crowd_fd(void *ud, unsigned events)
+{
+    struct crowd *self = ud;
+    uint64_t since_ms = loop_input_since_ms(self->loop);
+    (void) events;
+    self->newest_input_ms = since_ms > self->newest_input_ms ? since_ms : self->newest_input_ms;
+    self->calls++;
+}
+
+TEST(input_from_a_stall_is_old_also_if_one_wait_cannot_report_all_of_it)
+{
+    enum { COUNT = 600, STALL_MS = 100 };
+    struct crowd crowd = {.loop = loop_new()};
+    int fds[COUNT];
+    for (size_t i = 0; i < COUNT; i++) {
+        fds[i] = eventfd(1, 0); /* they stay readable */
+        ck_assert_ptr_nonnull(loop_fd_add(crowd.loop, fds[i], LOOP_READ, on_crowd_fd, &crowd));
+    }
+    uint64_t stall_ms = loop_now_ms(crowd.loop);
+    (void) usleep(STALL_MS * 1000);
+    while (crowd.calls < COUNT) {
+        loop_turn(crowd.loop);
+    }
+    ck_assert_uint_eq(crowd.newest_input_ms, stall_ms);
+    loop_turn(crowd.loop);
+    ck_assert_uint_gt(crowd.newest_input_ms, stall_ms);
+    loop_destroy(&crowd.loop);
+    for (size_t i = 0; i < COUNT; i++) {
+        (void) close(fds[i]);
+    }
+}

@@ -13,13 +13,14 @@ enum { RETURN_MS = 10000, SHARED = 0, EXCLUSIVE = 1, KEYED = 2 };
 #define RANGE(field, from, to) WITH_MESSAGE(field, offset_range, .first = (from), .last = (to))
 
 static uint32_t mode;
+static bool is_plain; /* the member sends no Extend.busy, so its Holder is not noted at once */
 
 static void ask(struct bus_link *link, uint64_t credit, struct comeback_view comeback)
 {
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, log_attach, .consumer = 1, .group_id = FAKE_GROUP,
                .group = span_of("workers"), WITH_MESSAGE(spec, group_spec, WITH(mode, mode)),
-               .takes_skips = true, .tells_busy = true, .credit_messages = credit,
+               .takes_skips = true, .tells_busy = !is_plain, .credit_messages = credit,
                .credit_bytes = 100 * credit * FAKE_RECORD, .return_ms = RETURN_MS,
                .comeback_view = &comeback);
     struct bus_message in =
@@ -155,4 +156,67 @@ TEST(a_returning_member_settles_nothing_that_came_after_the_last_leader)
         .token = token, RANGE(done, 1, GROUP_OFFSET_MAX), RANGE(held, 9, UINT64_MAX)}));
     ck_assert_uint_eq(held_by(&talk_front), 0);
     ck_assert_uint_eq(talk_info(GROUP_INFO__FLOOR), 3);
+}
+
+TEST(a_member_gets_its_first_message_when_the_log_has_its_holder)
+{
+    is_plain = true;
+    uint64_t token = begin(SHARED);
+    size_t entries = fake.log_count;
+    talk_publish(3);
+    fake_turn();
+    ck_assert_uint_eq(ranges_total(talk_member(&talk_front, 1)->share.held), 0);
+    ck_assert_uint_eq(fake.log_count, entries + 1);
+    ck_assert_uint_eq(held_by(&talk_front), 3);
+    fake_restart(entries + 1);
+    ck_assert(is_kept((struct comeback_view){.token = token, RANGE(held, 1, 3)}));
+    ck_assert_uint_eq(held_by(&talk_front), 3);
+}
+
+TEST(a_member_gets_messages_although_the_log_has_no_room_for_its_holder)
+{
+    is_plain = true;
+    (void) begin(SHARED);
+    fake.propose_error = ERR_STORAGE_FULL;
+    talk_publish(3);
+    fake_turn();
+    fake_turn();
+    ck_assert_uint_eq(ranges_total(talk_member(&talk_front, 1)->share.held), 3);
+}
+
+TEST(a_returning_member_repeats_a_delay_that_was_lost)
+{
+    struct nack_view nack = {RANGE(range, 2, 2), .delay_ms = 60000};
+    for (int has_crashed = 0; has_crashed < 2; has_crashed++) {
+        uint64_t token = begin(SHARED);
+        size_t entries = fake.log_count;
+        talk_publish(3);
+        ck_assert_uint_eq(held_by(&talk_front), 3);
+        if (has_crashed) {
+            fake_restart(entries);
+        } else {
+            groups_link_down(fake.stream.groups, &talk_front);
+        }
+        ck_assert(is_kept(
+            (struct comeback_view){.token = token, RANGE(held, 1, 1), .nacks_view = &nack}));
+        struct group_numbers numbers =
+            group_numbers(groups_find(fake.stream.groups, FAKE_GROUP)->group);
+        ck_assert_uint_eq(numbers.held, 1);
+        ck_assert_uint_eq(numbers.delayed, 1);
+        fake_stop();
+        fake = (struct fake){0};
+        fake_start();
+    }
+}
+
+TEST(a_consumer_whose_member_has_ended_loses_nothing_if_all_its_messages_are_settled)
+{
+    uint64_t token = begin(SHARED);
+    talk_publish(3);
+    ck_assert_uint_eq(held_by(&talk_front), 3);
+    talk_ack(&talk_front, 1, 1, 2, false);
+    talk_nack(&talk_front, 1, 3, 0, false);
+    groups_link_down(fake.stream.groups, &talk_front);
+    ck_assert(!is_kept((struct comeback_view){.token = token, RANGE(done, 1, 3)}));
+    ck_assert(is_kept((struct comeback_view){.token = token, RANGE(done, 1, 2)}));
 }
