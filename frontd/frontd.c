@@ -30,6 +30,7 @@
 #include "common/wire/hold.h"
 
 #include "frontd/catalog/catalog.h"
+#include "frontd/catalog/catch_up.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/certificates.h"
 #include "frontd/catalog/kept_users.h"
@@ -186,6 +187,9 @@ static void freshness_changed(void *ud)
 {
     struct frontd *self = ud;
     auth_freshness_changed(self->auth);
+    if (freshness_is_stuck(self->freshness)) {
+        catch_up_lacks_change(self->catch_up);
+    }
 }
 
 /* --- metrics --- */

@@ -100,6 +100,13 @@ static void on_round(void *ud, bool has_stalled)
     }
 }
 
+void catch_up_lacks_change(struct catch_up *self)
+{
+    if (self->has_catalog && !self->is_behind) {
+        begin(self);
+    }
+}
+
 enum catch_up_start catch_up_start(const struct catch_up *self)
 {
     bool is_partial = !self->has_catalog && self->frontd->peers->node_count > 1;

@@ -1,6 +1,6 @@
-/* catch_up: a change of the catalogue is answered without a frontd that stands still or does not
- * run (frontd/rgp/effect.h). So after a stall, and after its start in a cluster, a frontd takes no
- * input of clients until it has passed the read barrier (barrier.h).
+/* catch_up: a change of the catalogue is answered without a frontd that stands still, does not
+ * run, or cannot get the change (frontd/rgp/effect.h). In each of these cases, the frontd then
+ * takes no input of clients until it has passed the read barrier (barrier.h).
  *
  * Streams have to work without that leader. So the wait is short, and after one in vain there is no
  * other until the leader has answered. A frontd whose turns are all slow stops waiting, too.
@@ -28,6 +28,8 @@ struct catch_up *catch_up_new(struct frontd *frontd, void (*on_change)(struct fr
 enum catch_up_start catch_up_start(const struct catch_up *self);
 /* raftd has answered a watch, and has said whether it has caught up since its own start. */
 void catch_up_watched(struct catch_up *self, bool has_caught_up);
+/* This frontd has failed to get a change in time, so that change is answered without it. */
+void catch_up_lacks_change(struct catch_up *self);
 /* Call it whenever the catalogue has changed, or has become known. */
 void catch_up_look(struct catch_up *self);
 

@@ -383,7 +383,8 @@ void channel_send(struct channel *self, uint16_t type, struct span meta)
 void channel_tell_leaving(struct channel *self)
 {
     LOCAL_BUF(meta);
-    if (self->is_leaving && self->sm.state == CHANNEL_OPEN) {
+    if (self->is_leaving && self->sm.state == CHANNEL_OPEN &&
+        list_is_empty(&self->deferred.frames)) {
         channel_send(self, RAILGUN__BUS_TYPE__BUS_LOG_DETACH,
                      VIEW_WRITE(&meta, log_detach, .drain = true));
     }

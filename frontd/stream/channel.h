@@ -164,7 +164,8 @@ void channel_ask(struct channel *self, struct request *request, uint16_t type, s
                  uint64_t wait_ms);
 void channel_send(struct channel *self, uint16_t type, struct span meta);
 
-/* Tell logd if the channel is leaving. It sends a Cancel when the member holds nothing. */
+/* Tell logd if the channel is leaving, unless deferred frames must go first. logd sends a Cancel
+ * when the member holds nothing. */
 void channel_tell_leaving(struct channel *self);
 /* Ask logd to make the consumer a member of its group, as the catalogue shows it (attach.c). This
  * may remove the channel. */

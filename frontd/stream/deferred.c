@@ -63,9 +63,12 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         comeback_give_up(channel);
     } else {
         channel_touch(channel);
-        for (bool goes_on = true; goes_on && !list_is_empty(&channel->deferred.frames);) {
-            goes_on = handle_first(channel);
+        while (!list_is_empty(&channel->deferred.frames)) {
+            if (!handle_first(channel)) {
+                return;
+            }
         }
+        channel_tell_leaving(channel);
     }
 }
 

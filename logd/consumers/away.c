@@ -140,6 +140,12 @@ static void token_put(struct member *member, uint64_t token)
     hash64_put(aways->by_token, token, member);
 }
 
+void away_await_log(struct member *member)
+{
+    group_await_log(member->hosted->group, &member->share, true);
+    groups_sync_member(member->groups, member->token);
+}
+
 bool away_awaits_holder(struct member *member)
 {
     struct group *group = member->hosted->group;
@@ -154,17 +160,16 @@ bool away_awaits_holder(struct member *member)
     if (away->noted == 0) {
         away_note(member);
     }
-    group_await_holder(group, &member->share, true);
-    groups_sync_holder(member->groups, member->token);
+    away_await_log(member);
     return true;
 }
 
-void aways_holder_logged(struct groups *self, uint64_t token)
+void aways_log_applied(struct groups *self, uint64_t token)
 {
     struct member *member = token_find(self, token);
     if (member != NULL) {
         member->away.may_get_messages = true;
-        group_await_holder(member->hosted->group, &member->share, false);
+        group_await_log(member->hosted->group, &member->share, false);
         groups_touched(self, member->hosted);
     }
 }
@@ -173,8 +178,8 @@ void away_set_token(struct member *member, uint32_t return_ms)
 {
     bool was_noted = member->away.noted != 0;
     unnote(member);
-    if (member->share.awaits_holder) {
-        group_await_holder(member->hosted->group, &member->share, false);
+    if (member->share.awaits_log) {
+        group_await_log(member->hosted->group, &member->share, false);
     }
     if (member->token != 0) {
         hash64_remove(member->groups->aways.by_token, member->token);
@@ -219,6 +224,12 @@ static void absence_begin(struct member *member)
     group_go_away(member->hosted->group, &member->share);
 }
 
+static void await_return(struct member *member)
+{
+    member->away.is_awaited = true;
+    member->hosted->awaited_count++;
+}
+
 static void await_no_more(struct member *member)
 {
     member->hosted->awaited_count -= member->away.is_awaited;
@@ -233,15 +244,27 @@ static void absence_end(struct member *member)
     list_remove(&member->away.node);
 }
 
+/* A new member of an exclusive group could not repeat an acknowledgement whose answer was lost. */
+static bool needs_its_epoch(const struct member *member)
+{
+    struct group *group = member->hosted->group;
+    return group_replicated(group)->limits.is_exclusive && member->share.acked != 0 &&
+           !member->comes_back && group_member_is_active(group, &member->share);
+}
+
 void away_begin(struct member *member)
 {
+    bool is_empty = member->hosted == NULL || ranges_total(member->share.held) == 0;
     if (member->token == 0 || member_has_rule(member, RULE_KEEPS_DEADLINES) ||
-        ranges_total(member->share.held) == 0) {
+        (is_empty && !needs_its_epoch(member))) {
         member_destroy(&member, false);
         return;
     }
     member_unlink(member);
     absence_begin(member);
+    if (is_empty) {
+        await_return(member);
+    }
     groups_touched(member->groups, member->hosted);
 }
 
@@ -351,8 +374,7 @@ static void restore_one(struct groups *self, struct hosted *hosted,
         token_put(member, holder->token);
         member->away.return_ms = holder->return_ms;
         member->away.unsure_end = stream_stable_offset(self->stream);
-        member->away.is_awaited = true;
-        hosted->awaited_count++;
+        await_return(member);
         absence_begin(member);
     }
     groups_touched(self, hosted);

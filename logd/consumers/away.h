@@ -62,8 +62,10 @@ void away_note_first(struct member *member);
 /* Call it before a delivery. If it returns true, the member gets nothing until its Holder is in
  * the log. */
 bool away_awaits_holder(struct member *member);
+/* Set share.awaits_log until all that was accepted so far is applied. The member has a token. */
+void away_await_log(struct member *member);
 /* That wait is over, also if the log has no room. */
-void aways_holder_logged(struct groups *self, uint64_t token);
+void aways_log_applied(struct groups *self, uint64_t token);
 /* The member has lost its server. If it has nothing to return for, it is destroyed. */
 void away_begin(struct member *member);
 /* Returns the member to which this consumer returns, without a link; NULL: it needs a new one. */

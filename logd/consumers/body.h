@@ -468,8 +468,8 @@ void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struc
 /* The same for a Read, after a group has changed. It gets its page even if the log fails. */
 void groups_sync_page(struct groups *self, uint64_t ticket, struct span meta,
                       const struct slice *page);
-/* The same for a member's Holder: calls aways_holder_logged. */
-void groups_sync_holder(struct groups *self, uint64_t token);
+/* The same for a member: calls aways_log_applied. */
+void groups_sync_member(struct groups *self, uint64_t token);
 /* Propose the changes of all groups now. Errors as in stream_propose_control. */
 int groups_propose_changes(struct groups *self);
 /* ACKS entries up to `index` are applied. */

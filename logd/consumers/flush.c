@@ -25,7 +25,7 @@ static void sync_answer(struct groups *self, struct sync_ack *sync, int error)
                   &sync->page);
         slice_release(&sync->page);
     } else if (sync->token != 0) {
-        aways_holder_logged(self, sync->token);
+        aways_log_applied(self, sync->token);
     } else if (error != 0 && !needs_no_log(sync, error)) {
         groups_refuse(self, sync->ticket, error, NULL);
     } else if (sync->index == 0) { /* no entry has shown that this replica still leads */
@@ -79,7 +79,7 @@ void groups_sync_page(struct groups *self, uint64_t ticket, struct span meta,
     buf_append(&sync_with_next_flush(self, fields)->reply, meta);
 }
 
-void groups_sync_holder(struct groups *self, uint64_t token)
+void groups_sync_member(struct groups *self, uint64_t token)
 {
     sync_with_next_flush(self, (struct sync_ack){.token = token});
     logd_mark_dirty(stream_logd(self->stream), self->stream);

@@ -197,6 +197,7 @@ static void groups_drain(struct groups *self, struct member *member,
     groups_drain_end(self, member); /* answers an earlier request to drain */
     member->drain_ticket = message->is_request ? message->ticket : 0;
     member->drain_type = message->type;
+    member->is_drained = false;
     member->drain_until_ms = !message->is_request
                                  ? UINT64_MAX
                                  : groups_now_ms(self) + (drain_ms != 0 ? drain_ms : limit_ms);
@@ -221,13 +222,26 @@ static void groups_drain_confirm(struct groups *self, struct member *member)
     }
 }
 
+/* The Cancel ends the consumer's channel, so it must follow the answers to all sync
+ * acknowledgements. Otherwise frontd could not repeat an acknowledgement whose answer is lost. */
+static void cancel_drained(struct member *member)
+{
+    if (!member->is_drained && member->token != 0 && member->groups->sync_count != 0) {
+        away_await_log(member);
+    }
+    member->is_drained = true;
+    if (!member->share.awaits_log) {
+        member_cancel(member, ERR_RS_CANCELLED);
+    }
+}
+
 uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
     LIST_EACH (struct member, member, &self->draining, drain_node) {
         if (member->drain_ticket == 0) {
             if (member->hosted != NULL && ranges_total(member->share.held) == 0) {
-                member_cancel(member, ERR_RS_CANCELLED);
+                cancel_drained(member);
             }
         } else if (member->away.follows_drain && now_ms >= member->drain_until_ms) {
             away_begin(member);

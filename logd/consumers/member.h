@@ -52,6 +52,7 @@ struct member {
     bool comes_back;         /* it drains only to attach through another frontd */
     bool takes_skips;        /* its client can read deliveries with gaps */
     bool counts_remaining;   /* its client gets Deliver.remaining */
+    bool is_drained;         /* it has drained its queue, and waits for its Cancel */
     bool is_revived;         /* idle.c has attached this member again */
     int cancel_error;        /* the reason, if the member was cancelled */
     uint64_t cancel_last;    /* everything up to here was acknowledged; 0: not reported */

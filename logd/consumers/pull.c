@@ -69,8 +69,8 @@ void groups_end_credits(struct groups *self, struct hosted *hosted, bool is_idle
     for (struct group_member *share = group_member_next(hosted->group, NULL);
          share != NULL && self->ending_count != 0;
          share = group_member_next(hosted->group, share)) {
-        if ((is_idle && !share->is_blocked && !share->awaits_holder) ||
-            share->credit_messages == 0 || share->is_busy) {
+        if ((is_idle && !share->is_blocked && !share->awaits_log) || share->credit_messages == 0 ||
+            share->is_busy) {
             end_credit(member_of(share), true);
         }
     }

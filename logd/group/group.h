@@ -71,7 +71,7 @@ struct group_member {
     bool is_draining; /* the member leaves when it holds nothing */
     bool stands_by;   /* another consumer of its queue is the active one */
     bool is_away;     /* these two: see keep.h */
-    bool awaits_holder;
+    bool awaits_log;
     /* Keyed groups: messages were taken from it. It must leave before its next report is handled,
      * which could free a key too early. */
     bool is_stale;

@@ -124,9 +124,9 @@ static void believe(struct group *self, struct group_member *member, const struc
 
 /* --- going and returning --- */
 
-void group_await_holder(struct group *self, struct group_member *member, bool awaits_holder)
+void group_await_log(struct group *self, struct group_member *member, bool awaits_log)
 {
-    member->awaits_holder = awaits_holder;
+    member->awaits_log = awaits_log;
     group_member_changed(self, member);
 }
 

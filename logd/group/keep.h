@@ -17,8 +17,8 @@ void group_restore_active(struct group *self, struct group_member *member, uint6
 void group_restore_held(struct group *self, struct group_member *member, uint64_t first,
                         uint64_t last);
 
-/* The member gets no messages while its Holder is on its way into the log. */
-void group_await_holder(struct group *self, struct group_member *member, bool awaits_holder);
+/* The member gets no messages while it waits for an entry of the log, such as its Holder. */
+void group_await_log(struct group *self, struct group_member *member, bool awaits_log);
 
 void group_go_away(struct group *self, struct group_member *member);
 

@@ -101,9 +101,10 @@ static int node_propose(struct membership *self, struct span node)
 void membership_set_disk(struct membership *self, const struct uuid *disk)
 {
     struct uuid *own = &self->identity.self.disk;
-    bool is_replaced = !uuid_is_nil(own) && !uuid_equal(own, disk);
+    bool is_new = !uuid_equal(own, disk);
     *own = *disk;
-    if (is_replaced && self->identity.self.node != 0) {
+    /* Otherwise the next start would announce no disk, and new streams would avoid this node. */
+    if (is_new && self->identity.self.node != 0) {
         (void) identity_save(self); /* if this fails, the next start goes by the catalogue */
     }
     membership_announce(self);

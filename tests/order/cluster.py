@@ -159,7 +159,8 @@ class Cluster:
             astray = [each for each in self.streams() if each.get("leader") != leader.number]
             for stream in astray:
                 turn = stream["log_group"], stream.get("term", 0)
-                if turn not in asked and (link := self.named["a"].own_link):
+                is_placed = len(stream["nodes"]) == stream["spec"].get("replicas", 1)
+                if is_placed and turn not in asked and (link := self.named["a"].own_link):
                     with tolerating("NOT_FOUND"):
                         link.answer(self.hand_over(link, stream, leader))
                     asked.add(turn)
