@@ -16,7 +16,7 @@ from .scene import Operation
 # Daemons send these by the clock, or for ephemeral messages, which a fault may lose.
 BACKGROUND = re.compile("HEALTH_|STARTS|STATUS|TIER_|ROUTE_|ES_|RS_|LOG_FITNESS|CATALOG_SIGN")
 # These only ask or tell how far a daemon is.
-PROGRESS = re.compile("REVISION|_SEEN|_CONFIRM|_INFO|_COUNTS|_LEADS|ECHO")
+PROGRESS = re.compile("REVISION|_SEEN|_CONFIRM|STREAM_INFO|_COUNTS|_LEADS|ECHO")
 REPEATS_MAX = 3  # more messages of one type between two daemons get no faults
 
 
