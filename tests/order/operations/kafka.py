@@ -384,7 +384,7 @@ def kafka_member_commits_and_leaves(scene: Scene) -> Case:
         return reply
 
     def act() -> object:
-        join = group.JoinGroupRequest[1](it.name, 60_000, 1000, "", "c", [("p", b"")])
+        join = group.JoinGroupRequest[1](it.name, 60_000, 60_000, "", "c", [("p", b"")])
         joined = it.do(checked, join)
         member = joined.generation_id, joined.member_id
         it.do(checked, group.SyncGroupRequest[0](it.name, *member, [(joined.member_id, b"")]))
