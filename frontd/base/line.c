@@ -27,16 +27,21 @@ enum {
     PAUSE_MS_MAX = 160,
     /* No repeat begins this close to the deadline: it could turn a refusal into TIMEOUT. */
     LAST_MS = 250,
+    REVISIONS_MAX = 16,
     WAITING_OVERHEAD = 512, /* memory of a request besides its message */
+};
+
+struct known_revision {
+    uint64_t revision;
+    uint64_t since_ms;
 };
 
 struct lines {
     struct frontd *frontd;
     struct lines_events events;
     bool has_stamps;
-    uint64_t revision;    /* of the catalogue */
-    uint64_t revision_ms; /* since when */
-    uint64_t origin;      /* of all stamps, and the producer of publishes that have none */
+    struct known_revision revisions[REVISIONS_MAX]; /* of the catalogue, the newest first */
+    uint64_t origin; /* of all stamps, and the producer of publishes that have none */
     uint64_t last_number;
     uint64_t last_place;
     struct list busy; /* struct line */
@@ -68,6 +73,17 @@ static bool is_publish(const struct request *request)
 static bool is_change(const struct request *request)
 {
     return !request->only_reads;
+}
+
+/* Call it early, because only the last few revisions are known. */
+static void note_revision_at_arrival(struct request *request)
+{
+    const struct known_revision *known = lines_of(request)->revisions;
+    size_t i = 0;
+    while (i < REVISIONS_MAX && known[i].since_ms > request->arrived_ms) {
+        i++;
+    }
+    request->repeat.revision = i < REVISIONS_MAX ? known[i].revision : 0;
 }
 
 /* --- waiting --- */
@@ -215,7 +231,6 @@ static void identify(struct request *request)
     }
     if (takes_number) {
         repeat->number = ++lines->last_number;
-        repeat->revision = lines->revision_ms <= request->arrived_ms ? lines->revision : 0;
         list_push_back(&repeat->line->numbered, &repeat->of_numbered);
     }
     repeat->is_identified = true;
@@ -361,6 +376,7 @@ void line_ask(struct line *self, struct request *request, const struct bus_outgo
         request->deadline_ms = request->arrived_ms + lines->frontd->settings->request_timeout_ms;
     }
     request->deadline_ms += wait_ms;
+    note_revision_at_arrival(request);
     note_blocker(request);
     if (may_send(request)) {
         send_attempt(request);
@@ -479,6 +495,7 @@ static void renew(struct request *request)
     repeat->is_identified = false;
     repeat->may_have_acted = false;
     request->arrived_ms = now_of(request);
+    note_revision_at_arrival(request);
 }
 
 /* Another attempt may get another answer. A publish or a consumer's transaction that meets a full
@@ -672,8 +689,9 @@ struct lines *lines_new(struct frontd *frontd, struct lines_events events)
 
 void lines_follow_catalog(struct lines *self, uint64_t revision, bool has_stamps)
 {
-    self->revision = revision;
-    self->revision_ms = loop_now_ms(self->frontd->loop);
+    memmove(self->revisions + 1, self->revisions,
+            sizeof(self->revisions) - sizeof(*self->revisions));
+    self->revisions[0] = (struct known_revision){revision, loop_now_ms(self->frontd->loop)};
     self->has_stamps = has_stamps;
 }
 

@@ -8,13 +8,15 @@
 
 #include "frontd/stream/channel.h"
 
-enum { RETRY_MS = 100 };
+enum { RETRY_MS = 100, NEXT_LEADER_MS = 3000 };
 
 struct pull {
     uint64_t corr;
     struct credit before; /* the channel's numbers at the beginning */
     bool is_ending;
-    struct wheel_timer timer; /* does not run while logd is asked */
+    bool has_lost_leader;
+    uint64_t next_leader_by_ms; /* 0: it does not wait for the next leader */
+    struct wheel_timer timer;   /* does not run while logd is asked */
 };
 
 bool pull_is_ending(const struct channel *channel)
@@ -57,6 +59,17 @@ static bool needs_leader(const struct channel *channel)
     return channel->is_queue && !channel->is_leaving && !is_used_up(&channel->credit);
 }
 
+/* A Pull without a wait asks whether there are messages. After a fault, the next leader says so. */
+static bool awaits_leader(const struct channel *channel)
+{
+    struct pull *pull = channel->pull;
+    pull->has_lost_leader |=
+        channel->sm.state == CHANNEL_LOST || channel->sm.state == CHANNEL_REATTACHING;
+    return needs_leader(channel) ||
+           (pull->has_lost_leader && !channel->is_leaving && !is_used_up(&channel->credit) &&
+            loop_now_ms(channel->session->frontd->loop) < pull->next_leader_by_ms);
+}
+
 static bool has_told_credit(const struct channel *channel)
 {
     const struct credit *credit = &channel->credit;
@@ -75,6 +88,7 @@ static void credit_ended(struct request *request, enum bus_outcome outcome,
         (reply->meta.size != 0 || !needs_leader(channel))) {
         pull_finish(channel, reply->meta);
     } else {
+        channel->pull->has_lost_leader = true;
         loop_timer_start(request->frontd->loop, &channel->pull->timer, RETRY_MS);
     }
 }
@@ -83,12 +97,13 @@ static void pull_end(struct wheel_timer *timer, void *ud)
 {
     struct channel *channel = ud;
     struct frontd *frontd = channel->session->frontd;
-    if (needs_leader(channel)) {
+    bool awaits = awaits_leader(channel);
+    if (awaits) {
         channel->pull->is_ending = false;
         channel_touch(channel);
     }
     channels_flush(frontd->channels); /* logd must get the credit first */
-    if (needs_leader(channel) && !has_told_credit(channel)) {
+    if (awaits && !has_told_credit(channel)) {
         loop_timer_start(frontd->loop, timer, RETRY_MS);
         return;
     }
@@ -108,6 +123,9 @@ void pull_begin(struct channel *channel, uint64_t corr, uint64_t wait_ms)
     struct pull *pull = MEM_NEW(struct pull);
     pull->corr = corr;
     pull->before = channel->credit;
+    if (wait_ms == 0) {
+        pull->next_leader_by_ms = loop_now_ms(channel->session->frontd->loop) + NEXT_LEADER_MS;
+    }
     wheel_timer_init(&pull->timer, pull_end, channel);
     channel->pull = pull;
     session_corr_open(channel->session, corr);

@@ -255,11 +255,11 @@ static bool needs_its_epoch(const struct member *member)
 void away_begin(struct member *member)
 {
     bool is_empty = member->hosted == NULL || ranges_total(member->share.held) == 0;
-    if (member->token == 0 || member_has_rule(member, RULE_KEEPS_DEADLINES) ||
-        (is_empty && !needs_its_epoch(member))) {
+    if (member->token == 0 || (is_empty && !needs_its_epoch(member))) {
         member_destroy(&member, false);
         return;
     }
+    member->away.is_brief = member_has_rule(member, RULE_KEEPS_DEADLINES);
     member_unlink(member);
     absence_begin(member);
     if (is_empty) {
@@ -313,7 +313,7 @@ static void expire(struct groups *self)
             await_no_more(member);
             groups_touched(self, member->hosted);
         }
-        if (away_ms >= member->away.return_ms ||
+        if (away_ms >= (member->away.is_brief ? GATHER_MS : member->away.return_ms) ||
             (!member->away.is_awaited && ranges_total(member->share.held) == 0)) {
             member->comes_back = false; /* an exclusive group has waited long enough */
             member_destroy(&member, member_has_rule(member, RULE_ABSENCE_IS_LOSS));

@@ -36,6 +36,7 @@ struct away {
     uint64_t since_ms;
     uint64_t unsure_end;   /* as in struct group_return */
     bool is_awaited;       /* its group delivers nothing */
+    bool is_brief;         /* it may be away only while its frontd reconnects */
     bool follows_drain;    /* it goes away when the time for its drain is over */
     bool takes_lease;      /* it needs no Holder before that of its lease */
     bool may_get_messages; /* its Holder is in the log, or it does not wait for that */

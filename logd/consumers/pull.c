@@ -26,7 +26,9 @@ static void end_credit(struct member *member, bool counts)
         queue_append_counts(groups, group_replicated(member->hosted->group)->id, PULL_OK__QUEUE,
                             &reply);
     }
-    if (has_credit && reply.size != 0) { /* another leader might have more */
+    if (has_credit && !stream_leads(groups->stream)) {
+        groups_refuse(groups, member->end_ticket, ERR_NOT_LEADER, NULL);
+    } else if (has_credit && reply.size != 0) { /* another leader might have more */
         read_index_answer(groups->stream, member->end_ticket, RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT,
                           buf_span(&reply), NULL);
     } else {

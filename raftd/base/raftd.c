@@ -272,6 +272,23 @@ static void on_answer_timer(struct wheel_timer *timer, void *ud)
     changes_log_answers(((struct raftd *) ud)->changes);
 }
 
+/* Changes that have waited for this start are refused if their object may have changed meanwhile.
+ * The last commands show which objects those are. */
+static void note_recent_commands(struct raftd *self)
+{
+    struct recovery *parts = &self->parts;
+    uint64_t revision = catalog_revision(parts->catalog);
+    size_t count = parts->recent_count;
+    count = count != 0 && parts->recent[count - 1].index == revision ? count : 0;
+    changes_note_load(self->changes, revision - count,
+                      catalog_mode(parts->catalog)->set_back.revision != 0);
+    for (size_t i = 0; i < count; i++) {
+        changes_note_command(self->changes, parts->recent[i].index,
+                             buf_span(&parts->recent[i].bytes));
+    }
+    recovery_forget_recent(parts);
+}
+
 void raftd_open_changes(struct raftd *self)
 {
     struct catalog *catalog = self->parts.catalog;
@@ -279,6 +296,5 @@ void raftd_open_changes(struct raftd *self)
     self->changes =
         changes_new(&(struct changes_io){on_now_ms, on_last_index, on_is_pending, on_propose,
                                          on_reply, on_wake, catalog_results(catalog), self});
-    changes_note_load(self->changes, catalog_revision(catalog),
-                      catalog_mode(catalog)->set_back.revision != 0);
+    note_recent_commands(self);
 }

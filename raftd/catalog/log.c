@@ -375,6 +375,17 @@ int catalog_log_replay(struct catalog_log *self, uint64_t applied_index,
     return 0;
 }
 
+int catalog_log_visit_last(struct catalog_log *self, uint64_t count, catalog_log_visit_fn *visit,
+                           void *ud)
+{
+    uint64_t committed = replica_found_committed(&self->found);
+    uint64_t after = committed > count ? committed - count : 0;
+    struct catalog_log_replaying replaying = {visit, ud, after, 0};
+    int error = replica_found_read(&self->found, self->journal, CATALOG_LOG_GROUP, after, committed,
+                                   catalog_log_replay_one, &replaying);
+    return replaying.error != 0 ? replaying.error : error;
+}
+
 static int catalog_log_take_first(void *ud, const struct journal_entry *entry, uint64_t position,
                                   uint32_t frame_bytes)
 {

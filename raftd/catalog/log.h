@@ -61,6 +61,11 @@ typedef int catalog_log_visit_fn(void *ud, uint64_t index, struct span command);
 int catalog_log_replay(struct catalog_log *self, uint64_t applied_index,
                        catalog_log_visit_fn *visit, void *ud, struct buf *problem);
 
+/* Visit the last `count` committed commands in the same way. Call it before catalog_log_replay.
+ * Returns ERR_CORRUPT if the log no longer has them all. */
+int catalog_log_visit_last(struct catalog_log *self, uint64_t count, catalog_log_visit_fn *visit,
+                           void *ud);
+
 /* Append the log's first command, which has the cluster's identity, to `out`. Call it before
  * catalog_log_replay. Returns ERR_NOT_FOUND if the log is empty; or ERR_CORRUPT if it cannot be
  * read. */

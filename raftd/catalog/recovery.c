@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/daemon/witness.h"
 #include "common/run/log.h"
@@ -24,6 +25,7 @@ enum {
     RECOVERY_BOOTSTRAP_MS_MAX = 30000,
     RECOVERY_NODE = 1,
     RECOVERY_STORE_PENDING_MAX = 1024,
+    RECOVERY_RECENT_COUNT = 64,
 };
 
 /* The identity in the log's first entry. */
@@ -288,10 +290,32 @@ static int recovery_replay_one(void *ud, uint64_t index, struct span command)
     return 0;
 }
 
+static int recovery_keep_recent(void *ud, uint64_t index, struct span command)
+{
+    struct recovery *self = ud;
+    MEM_GROW(self->recent, self->recent_count, self->recent_capacity, RECOVERY_RECENT_COUNT);
+    self->recent[self->recent_count] = (struct recent_command){.index = index};
+    buf_append(&self->recent[self->recent_count++].bytes, command);
+    return 0;
+}
+
+void recovery_forget_recent(struct recovery *self)
+{
+    for (size_t i = 0; i < self->recent_count; i++) {
+        buf_release(&self->recent[i].bytes);
+    }
+    MEM_FREE(self->recent);
+    self->recent_count = self->recent_capacity = 0;
+}
+
 static int recovery_replay(struct recovery *self)
 {
     LOCAL_BUF(problem);
     uint64_t from = catalog_revision(self->catalog);
+    recovery_forget_recent(self);
+    if (catalog_log_visit_last(self->log, RECOVERY_RECENT_COUNT, recovery_keep_recent, self) != 0) {
+        recovery_forget_recent(self);
+    }
     int error = catalog_log_replay(self->log, from, recovery_replay_one, self, &problem);
     if (error != 0) {
         recovery_log_problem("the catalogue cannot be rebuilt", error, &problem,
@@ -520,6 +544,7 @@ int recovery_run(struct recovery *self)
 
 void recovery_release(struct recovery *self)
 {
+    recovery_forget_recent(self);
     catalog_log_close(&self->log);
     catalog_store_close(&self->store);
     catalog_destroy(&self->catalog);

@@ -11,6 +11,11 @@
 #include "raftd/catalog/log.h"
 #include "raftd/catalog/store.h"
 
+struct recent_command {
+    uint64_t index;
+    struct buf bytes;
+};
+
 struct recovery {
     /* input, borrowed: */
     const char *data_dir;
@@ -29,12 +34,17 @@ struct recovery {
     struct catalog_store *store; /* NULL: running without the database */
     struct catalog_log *log;
     struct uuid copy_cluster; /* of the saved copy of the catalogue; nil: there is none */
+    /* the last committed commands, oldest first and without a gap; perhaps none */
+    struct recent_command *recent;
+    size_t recent_count;
+    size_t recent_capacity;
 };
 
 /* Returns 0, or an error after logging the reason. Call recovery_release in both cases. */
 int recovery_run(struct recovery *self);
 /* Store a CatalogCopy. The log will continue from it. It is on disk when this returns 0. */
 int recovery_write_copy(const struct recovery *self, struct span copy);
+void recovery_forget_recent(struct recovery *self);
 /* Close everything. Uncommitted changes in the database are lost, and will be replayed. */
 void recovery_release(struct recovery *self);
 

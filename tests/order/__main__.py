@@ -41,7 +41,7 @@ def read_options() -> argparse.Namespace:
     parser.add_argument("--nodes", type=int, default=0, help="only clusters of this size: 1 or 3")
     parser.add_argument("--sample", type=int, default=0, help="a few trials of so many operations")
     parser.add_argument("--seed", type=int, default=1, help="draws the sample")
-    parser.add_argument("--jobs", type=int, default=4, help="clusters at a time")
+    parser.add_argument("--jobs", type=int, default=6, help="clusters at a time")
     parser.add_argument("--trace", action="store_true", help="also print the trials that pass")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     return parser.parse_args()

@@ -57,14 +57,14 @@ def faults_at(message: Message, nth: int, layout: Layout, has_undo: bool) -> lis
     proposes = is_raft and nth == 1 and message.sender in leaders
     # Can another node stand in for the receiver? A logd asks only the raftd of its own node.
     is_to_logd = message.receiver.startswith("logd")
-    can_replace = layout.replicas > 1 if is_to_logd else not message.sender.startswith("logd")
+    can_replace = layout.replicas > 1 and (is_to_logd or not message.sender.startswith("logd"))
     is_stored = message.sender.startswith(("logd", "raftd"))
     wanted = {
         "cut": not is_raft or nth == 1,
         "late": not is_raft or proposes,  # one slow follower delays nothing
         "crash": is_stored and (proposes or not (is_raft or is_progress)),
         "handover": layout == FAR and (proposes or (asks_work and message.receiver in leaders)),
-        "stall": has_undo and asks_work and can_replace and layout.size > 1,
+        "stall": has_undo and asks_work and can_replace,
     }
     return [fault for fault, is_wanted in wanted.items() if is_wanted]
 

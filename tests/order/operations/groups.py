@@ -346,7 +346,9 @@ def dead_letters(scene: Scene, op: str) -> Case:
     scene.there.ask("settle", op="REJECT", **lease_first(scene, group))
 
     def count(node: Node) -> int:
-        return len(node.ask("dead_letters", op="LIST", **group)["items"])
+        """A letter without `dlq_offset` is still being moved."""
+        items = node.ask("dead_letters", op="LIST", **group)["items"]
+        return sum("dlq_offset" in item for item in items)
 
     eventually(lambda: expect(count(scene.there), "the message becomes no dead letter"))
     return Case(
