@@ -6,6 +6,7 @@
 #include <assert.h>
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -19,25 +20,53 @@
 #include "frontd/topics/switch/subscription.h"
 #include "frontd/base/upstream.h"
 
-/* Handle an Ack whose answer was lost. If the consumer has returned, its messages are given back
- * already, and a second nack would be refused or would hit their next delivery. */
+static struct ranges *acknowledged_by(const struct ack_view *ack)
+{
+    struct ranges *covered = ranges_new();
+    VIEW_EACH (offset_range, range, ack->ranges) {
+        if (range.first <= range.last && range.first != UINT64_MAX) {
+            ranges_set(covered, range.first, min_u64(range.last, UINT64_MAX - 1), 0);
+        }
+    }
+    if (ack->up_to != 0) {
+        ranges_set(covered, 1, min_u64(ack->up_to, UINT64_MAX - 1), 0);
+    }
+    return covered;
+}
+
+/* A nack also keeps its messages out of the ranges that its frame acknowledges. */
+static bool must_repeat_nack(struct nack_view nack, const struct ranges *acknowledged)
+{
+    struct offset_range_view range = offset_range_view(nack.range);
+    struct range next;
+    return nack.reject ||
+           (ranges_find_from(acknowledged, range.first, &next) && next.first <= range.last);
+}
+
+/* Handle an Ack whose answer was lost. If the consumer has returned, logd has taken its nacked
+ * messages back already. A second nack would be refused, or would hit their next delivery. But a
+ * late Ack may name messages that the ledger does not have. */
 static int handle_ack_again(struct session *self, const struct frame_view *view,
                             struct payload *owner)
 {
     const struct channel *channel = session_find_consumer(self, view->channel);
-    if (channel == NULL || !channel->comeback.has_kept) {
+    struct ack_view ack = ack_view(view->body);
+    if (channel == NULL || !channel->comeback.has_kept || ack.late ||
+        !catalog_has_level(self->frontd->catalog, CLUSTER_LEVEL_SEVEN)) {
         return handle_ack(self, view, owner);
     }
     LOCAL_BUF(body);
+    struct ranges *acknowledged = acknowledged_by(&ack);
     struct pb_field field;
     for (struct span rest = view->body, start = rest; pb_next(&rest, &field) == 1; start = rest) {
-        if (field.number != ACK__NACKS || nack_view(field.bytes).reject) {
+        if (field.number != ACK__NACKS || must_repeat_nack(nack_view(field.bytes), acknowledged)) {
             buf_append(&body, span_make(start.data, start.size - rest.size));
         }
     }
-    struct frame_view without_nacks = *view;
-    without_nacks.body = buf_span(&body);
-    return handle_ack(self, &without_nacks, NULL);
+    ranges_destroy(&acknowledged);
+    struct frame_view shortened = *view;
+    shortened.body = buf_span(&body);
+    return handle_ack(self, &shortened, NULL);
 }
 
 /* Answer an Ack or Extend, or repeat it at the next leader. Returns false if it has failed. */

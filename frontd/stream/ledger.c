@@ -98,7 +98,8 @@ static void acknowledge(struct ledger *self, uint64_t first, uint64_t last)
     self->finished += note_done(self, first, last, DONE_ACKED);
 }
 
-/* Any other nack needs no repeat: logd takes back all messages that the consumer does not name. */
+/* Only rejections and explicit delays are repeated. If another nack is lost, logd takes the message
+ * back at once, and counts no failure. A repeat could count that failure twice. */
 static void note_nack(struct ledger *self, const struct nack_view *nack, uint64_t now_ms)
 {
     struct offset_range_view range = offset_range_view(nack->range);
@@ -151,24 +152,37 @@ void ledger_ack(struct ledger *self, const struct ack_view *ack, uint64_t now_ms
     }
 }
 
-static void hold_again(struct ledger *self, struct ranges *done, struct hot_range run)
+/* Hold those of these messages again that are in `done` with this value. */
+static void hold_again(struct ledger *self, uint64_t first, uint64_t last, uint64_t value)
 {
-    struct range part;
-    while (run.first <= run.last && ranges_find_from(done, run.first, &part) &&
-           part.first <= run.last) {
-        part.first = max_u64(part.first, run.first);
-        part.last = min_u64(part.last, run.last);
-        ranges_clear_range(done, part.first, part.last);
-        ranges_set(self->held, part.first, part.last, 0);
+    for (size_t i = 0; i < 2; i++) {
+        struct range part;
+        for (uint64_t at = first;
+             at <= last && ranges_find_from(self->done[i], at, &part) && part.first <= last;
+             at = part.last + 1) {
+            if (part.value == value) {
+                ranges_clear_range(self->done[i], max_u64(part.first, at),
+                                   min_u64(part.last, last));
+                ranges_set(self->held, max_u64(part.first, at), min_u64(part.last, last), 0);
+            }
+        }
     }
 }
 
 void ledger_unack(struct ledger *self, const struct ack_view *ack)
 {
-    struct view_list rest = ack->ranges;
-    for (struct hot_range run; !is_refused(self, ack) && hot_range_next(&rest, &run);) {
-        hold_again(self, self->done[0], run);
-        hold_again(self, self->done[1], run);
+    struct hot_range run;
+    if (is_refused(self, ack)) {
+        return;
+    }
+    for (struct view_list rest = ack->ranges; hot_range_next(&rest, &run);) {
+        hold_again(self, run.first, run.last, DONE_ACKED);
+    }
+    VIEW_EACH (nack, nack, ack->nacks) {
+        struct offset_range_view range = offset_range_view(nack.range);
+        if (nack.reject) { /* the Ack has the reason */
+            hold_again(self, range.first, range.last, DONE_REJECTED);
+        }
     }
 }
 
@@ -217,6 +231,11 @@ void ledger_clear(struct ledger *self)
 {
     ledger_drop_held(self);
     undo(self, 0, UINT64_MAX);
+}
+
+bool ledger_has_reports(const struct ledger *self)
+{
+    return ranges_count(self->done[0]) + ranges_count(self->done[1]) != 0;
 }
 
 bool ledger_is_sure(const struct ledger *self)

@@ -36,6 +36,8 @@ void ledger_drop_held(struct ledger *self);
 /* The same, and its acknowledgements must not be repeated. */
 void ledger_clear(struct ledger *self);
 
+/* Has the consumer acknowledged, rejected or delayed any message? */
+bool ledger_has_reports(const struct ledger *self);
 /* Does `held` have all that the client takes for its own? */
 bool ledger_is_sure(const struct ledger *self);
 /* Append `held`, `done` and `nacks` of a Comeback. */

@@ -54,7 +54,7 @@ static struct member *attach_member(struct groups *self, struct attach *attach,
                                     struct hosted *hosted, bool *ret_is_kept)
 {
     if (!attach->ask.is_new_channel) {
-        aways_undo_lease(self, hosted, attach->comeback.token);
+        aways_undo_lease(self, hosted, attach->comeback.token, attach->ask.return_ms);
     }
     struct member *member = away_return(self, hosted, &attach->comeback);
     *ret_is_kept = member != NULL;

@@ -10,7 +10,8 @@
 
 enum {
     GATHER_MS = 2000,
-    LOOK_MS = 100, /* plus 1 ms for each LOOK_MEMBERS members */
+    SEEK_MATTERS_MS = 15000, /* no frontd takes longer to attach a consumer again */
+    LOOK_MS = 100,           /* plus 1 ms for each LOOK_MEMBERS members */
     LOOK_MEMBERS = 20,
     NOTED_RANGES_MAX = 2048, /* further ones are kept only while the members gather */
 };
@@ -199,6 +200,7 @@ void away_set_token(struct member *member, uint32_t return_ms)
 
 void aways_tell_seek(struct groups *self, struct hosted *hosted)
 {
+    self->aways.seek_matters_until_ms = groups_now_ms(self) + SEEK_MATTERS_MS;
     LIST_EACH (struct member, member, &self->aways.members, away.node) {
         if (member->hosted == hosted) {
             member_destroy(&member, false);
@@ -279,12 +281,14 @@ void aways_drop_unknown(struct groups *self, uint64_t frontd, uint64_t consumer,
     }
 }
 
-void aways_undo_lease(struct groups *self, const struct hosted *hosted, uint64_t token)
+void aways_undo_lease(struct groups *self, const struct hosted *hosted, uint64_t token,
+                      uint32_t return_ms)
 {
     struct member *member = self->leases != NULL ? hash64_get(self->leases, token) : NULL;
     if (member != NULL && member->hosted == hosted && token_find(self, token) == NULL) {
         lease_end(member);
         token_put(member, token);
+        member->away.return_ms = return_ms;
         absence_begin(member);
     }
 }
@@ -464,8 +468,10 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
     uint64_t acked = member->share.acked;
     groups_tick(self, hosted);
     absence_end(member);
+    group_blame(hosted->group, (struct span){0}, span_of(member->name));
     bool is_kept =
         group_return(hosted->group, &member->share, &said) && may_go_on(member, comeback);
+    group_blame(hosted->group, (struct span){0}, (struct span){0});
     said_release(&said);
     *self->count->acked += member->share.acked - acked;
     member->comes_back = false;
@@ -479,7 +485,8 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
 bool away_has_lost_nothing(const struct member *member, const struct comeback_view *comeback)
 {
     struct group *group = member->hosted->group;
-    if (comeback->token == 0 || group_replicated(group)->limits.is_exclusive) {
+    if (comeback->token == 0 || group_replicated(group)->limits.is_exclusive ||
+        groups_now_ms(member->groups) < member->groups->aways.seek_matters_until_ms) {
         return false;
     }
     struct group_return said = said_of(comeback, 0);

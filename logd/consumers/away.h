@@ -22,10 +22,11 @@ struct member;
 
 /* Part of struct groups. */
 struct aways {
-    struct hash64 *by_token; /* the members that have a token; NULL: there was none yet */
-    struct list members;     /* those that are away */
-    uint64_t look_at_ms;     /* the next look at all members is not before this */
-    bool is_restored;        /* this leader has made members of the Holders */
+    struct hash64 *by_token;        /* the members that have a token; NULL: there was none yet */
+    struct list members;            /* those that are away */
+    uint64_t look_at_ms;            /* the next look at all members is not before this */
+    uint64_t seek_matters_until_ms; /* a returning consumer may have missed a seek */
+    bool is_restored;               /* this leader has made members of the Holders */
 };
 
 /* Part of struct member. */
@@ -79,7 +80,8 @@ bool away_has_lost_nothing(const struct member *member, const struct comeback_vi
 void aways_drop_unknown(struct groups *self, uint64_t frontd, uint64_t consumer, uint64_t token);
 /* frontd has missed the answer that granted a lease, and attaches the consumer again. The lease has
  * the number of the token: turn it back into a member that is away. */
-void aways_undo_lease(struct groups *self, const struct hosted *hosted, uint64_t token);
+void aways_undo_lease(struct groups *self, const struct hosted *hosted, uint64_t token,
+                      uint32_t return_ms);
 /* The member is about to leave its group. */
 void away_forget(struct member *member);
 

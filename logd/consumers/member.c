@@ -222,11 +222,12 @@ static void groups_drain_confirm(struct groups *self, struct member *member)
     }
 }
 
-/* The Cancel ends the consumer's channel, so it must follow the answers to all sync
- * acknowledgements. Otherwise frontd could not repeat an acknowledgement whose answer is lost. */
+/* The Cancel ends the consumer's channel, so it must wait until all acknowledgements are durable and
+ * answered. Otherwise frontd could not repeat an acknowledgement that a fault has lost. */
 static void cancel_drained(struct member *member)
 {
-    if (!member->is_drained && member->token != 0 && member->groups->sync_count != 0) {
+    if (!member->is_drained && member->token != 0 &&
+        (member->share.acked != 0 || member->groups->sync_count != 0)) {
         away_await_log(member);
     }
     member->is_drained = true;

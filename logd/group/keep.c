@@ -204,7 +204,7 @@ static void repeat_nack(struct group *self, struct group_member *member,
         .delay_ms = min_u64(said->delay_ms, self->state.limits.delay_ms_max),
     };
     struct ack_results unused = {0};
-    if (unsure_end != 0) {
+    if (unsure_end != 0 && !said->no_count) {
         struct range unsure = {.first = rest.first, .last = min_u64(rest.last, unsure_end - 1)};
         believe_nacked(self, member, unsure, said->reject);
     }

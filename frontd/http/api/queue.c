@@ -60,11 +60,11 @@ static void fetch_join(struct web_call *call)
     web_ask(call, CHANNEL, BODY(CONSUME), buf_span(&self->consume));
 }
 
-/* Were the messages lost before they had a lease, such as with the stream's leader? */
+/* Was the stream's leader lost before it had granted a lease, or had said that there is none? */
 static bool fetch_must_repeat(const struct fetch *self, struct span cancel_ok)
 {
-    return self->deliveries.size != 0 && cancel_ok_view(cancel_ok).lease_ms == 0 &&
-           self->attempts < FETCH_ATTEMPTS_MAX;
+    bool lacks_lease = self->deliveries.size != 0 && cancel_ok_view(cancel_ok).lease_ms == 0;
+    return (lacks_lease || cancel_ok.size == 0) && self->attempts < FETCH_ATTEMPTS_MAX;
 }
 
 static void fetch_leave(struct web_call *call)

@@ -75,3 +75,22 @@ TEST(a_comeback_repeats_rejections_and_the_rest_of_each_delay)
     struct nack_view reject = {BOTH(range), .reject = true};
     ck_assert(nack_view(view_last_bytes(nacks_after(reject, 1000000, &out))).reject);
 }
+
+TEST(a_delayed_message_stays_delayed_when_an_ack_that_covers_it_is_repeated)
+{
+    LOCAL_BUF(bytes);
+    LOCAL_BUF(out);
+    struct comeback_view comeback = comeback_view(VIEW_WRITE(&out, comeback, BOTH(held)));
+    struct nack_view nack = {WITH_MESSAGE(range, offset_range, .first = 2, .last = 2),
+                             .delay_ms = 1000};
+    struct ack_view ack = ack_view(VIEW_WRITE(&bytes, ack, BOTH(ranges), .nacks_view = &nack));
+    struct ledger ledger;
+    ledger_init(&ledger, &comeback);
+    ledger_ack(&ledger, &ack, 0);
+    ledger_unack(&ledger, &ack);
+    buf_reset(&out);
+    ledger_append(&ledger, &out, 0);
+    ck_assert_uint_eq(ranges_total(ledger.held), 1);
+    ck_assert_uint_eq(comeback_view(buf_span(&out)).nacks.count, 1);
+    ledger_release(&ledger);
+}

@@ -220,3 +220,15 @@ TEST(a_consumer_whose_member_has_ended_loses_nothing_if_all_its_messages_are_set
     ck_assert(!is_kept((struct comeback_view){.token = token, RANGE(done, 1, 3)}));
     ck_assert(is_kept((struct comeback_view){.token = token, RANGE(done, 1, 2)}));
 }
+
+TEST(a_consumer_that_has_missed_a_seek_does_not_keep_the_skipped_messages)
+{
+    uint64_t token = begin(SHARED);
+    struct hosted *hosted = groups_find(fake.stream.groups, FAKE_GROUP);
+    talk_publish(3);
+    fake_settle();
+    groups_link_down(fake.stream.groups, &talk_front);
+    group_seek(hosted->group, 3);
+    aways_tell_seek(fake.stream.groups, hosted);
+    ck_assert(!is_kept((struct comeback_view){.token = token, RANGE(held, 1, 3)}));
+}
