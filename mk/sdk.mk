@@ -50,11 +50,11 @@ $(B)/tests/sdk/driver $(B)/tests/sdk/worker: %: %.o $(call archive,common/base) 
 	$(call say,link,$@)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter-out %.so,$^) -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../../lib' -lrailgun -ljansson -lpthread
 
-worker-storms: ## let workers of all shapes meet bad jobs, deploys and node stops: SEEDS (5) times ROUNDS (11) rounds
+worker-storms: ## let workers of all shapes meet bad jobs, deploys and node stops: SEEDS (5) times ROUNDS (13) rounds
 	@sh tests/lib/deps.sh check-all
 	@$(BUILD_NOW) all sdk-bins
 	@$(call for_seeds,5) unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' sh \
-	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $(or $(ROUNDS),11) $(done)
+	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $(or $(ROUNDS),13) $(done)
 table-storms: ## let four nodes fail under tables, compaction and a work queue, then restore them: SEEDS (5) times FAULTS (25) faults
 	@$(BUILD_NOW) all $(B)/sdk/python
 	@$(call for_seeds,5) PYTHONPATH=$(B)/sdk/python \

@@ -15,10 +15,9 @@ enum {
     STALL_MS_DEFAULT = 30000, /* for groups without ack_wait */
     CHECKS_IN_WAIT = 4,
     CHECK_US_MIN = 2000,
-    TURN_CHECK_US = 10000,
+    WATCH_US = 10000,
     LOOK_US = 250000,
-    TAKER_WAITS = 15, /* so many times isolate_ms: a batch may be collected by changing threads */
-    WRITE_US = 100,   /* an announcement waits so long for the I/O thread, and so often: */
+    WRITE_US = 100, /* an announcement waits so long for the I/O thread, and so often: */
     WRITE_TRIES = 200,
 };
 
@@ -39,7 +38,7 @@ void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery)
 static bool is_in_handler(const struct busy *busy)
 {
     return atomic_load(&busy->jobs) != 0 ||
-           (busy->has_other_takers && busy->turn_us != 0 && client_now_us() < busy->taker_us);
+           (busy->has_other_takers && busy->watch_us != 0 && client_now_us() < busy->taker_us);
 }
 
 /* `body` has the other fields of the Extend, and is released. */
@@ -55,7 +54,7 @@ static void busy_tell(struct rg_consumer *self, bool is_busy, struct buf *body)
 {
     self->busy.is_told = is_busy;
     pb_append_varint(body, EXTEND__BUSY, is_busy);
-    pb_append_varint(body, EXTEND__AMONG_OTHERS, turn_is_among_others(self));
+    pb_append_varint(body, EXTEND__AMONG_OTHERS, self->company.has_others);
     handler_tell(self, body);
 }
 
@@ -87,8 +86,12 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
     /* On demand, any thread may pull for the taker. */
     if ((self->flags & RG_CONSUME_ON_DEMAND) == 0 && self->busy.current.isolate_ms != 0) {
         self->busy.taker = pthread_self();
-        self->busy.taker_us =
-            client_now_us() + (uint64_t) self->busy.current.isolate_ms * 1000 * TAKER_WAITS;
+        self->busy.taker_us = client_now_us() + (uint64_t) self->busy.current.isolate_ms * 1000;
+    }
+    if (self->busy.current.isolate_ms != 0) {
+        self->busy.suspect = offset;
+        self->busy.watch_us = client_now_us() + WATCH_US;
+        (void) pthread_cond_signal(&client->second_sender.changed);
     }
     conn_write_soon(client);
     for (unsigned i = 0; i < WRITE_TRIES && client->state == CLIENT_UP && conn_has_output(client) &&
@@ -99,12 +102,16 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
     }
 }
 
-/* --- taking turns --- */
-
-static void try_again(struct rg_consumer *self)
+void busy_note_company(struct rg_consumer *self)
 {
-    self->busy.awaits_turn = false;
-    consumer_look_again(self);
+    bool is_news = !self->company.has_others;
+    self->company.has_others = true;
+    if (is_news && self->channel.state == CHANNEL_UP) {
+        LOCAL_BUF(body);
+        pb_append_varint(&body, EXTEND__AMONG_OTHERS, true);
+        channel_send(&self->channel, RAILGUN__FRAME__BODY_EXTEND, buf_span(&body));
+        conn_write_soon(self->client);
+    }
 }
 
 void busy_reset(struct rg_consumer *self)
@@ -112,48 +119,26 @@ void busy_reset(struct rg_consumer *self)
     self->busy.is_told = false;
     self->busy.told_in_handler = false;
     self->busy.give_back_us = 0;
-    self->busy.awaits_turn = false;
+    self->busy.watch_us = 0;
     self->busy.current.count = 0;
-    turn_end(self);
 }
 
-bool busy_may_begin(struct rg_consumer *self)
-{
-    if (self->busy.current.isolate_ms == 0 && !turn_is_taken()) {
-        return true;
-    }
-    (void) turn_check(self); /* only to end a turn that is done: turn_watch does the rest */
-    self->busy.awaits_turn = !turn_allows(self, self->walk.offset, self->busy.current.isolate_ms);
-    if (self->busy.turn_us == 0 && (self->busy.awaits_turn || self->busy.current.isolate_ms != 0)) {
-        self->busy.turn_us = client_now_us() + TURN_CHECK_US;
-        (void) pthread_cond_signal(&self->client->second_sender.changed);
-    }
-    return !self->busy.awaits_turn;
-}
-
-/* Returns when to call it again. */
-static uint64_t turn_watch(struct rg_consumer *self, uint64_t now_us)
+/* While the program has a suspect, tell the server whether a handler runs. Returns when to call it
+ * again. */
+static uint64_t suspect_watch(struct rg_consumer *self, uint64_t now_us)
 {
     struct busy *busy = &self->busy;
-    if (busy->turn_us != 0 && now_us >= busy->turn_us) {
-        enum turn_state state = turn_check(self);
-        if (state == TURN_OVERDUE && self->channel.state == CHANNEL_UP) {
-            LOCAL_BUF(body);
-            pb_append_varint(&body, EXTEND__AMONG_OTHERS, true);
-            channel_send(&self->channel, RAILGUN__FRAME__BODY_EXTEND, buf_span(&body));
-            conn_write_soon(self->client);
-            turn_end(self);
-        }
-        if (state == TURN_OWN && self->channel.state == CHANNEL_UP &&
-            busy->told_in_handler != is_in_handler(busy)) {
+    struct range held;
+    if (busy->watch_us != 0 && now_us >= busy->watch_us) {
+        bool is_held = self->channel.state == CHANNEL_UP &&
+                       acks_find_held(&self->acks, busy->suspect, &held) &&
+                       held.first <= busy->suspect;
+        if (is_held && busy->told_in_handler != is_in_handler(busy)) {
             handler_tell(self, &(struct buf){0});
         }
-        if (busy->awaits_turn) {
-            try_again(self);
-        }
-        busy->turn_us = state != TURN_NONE ? now_us + TURN_CHECK_US : 0;
+        busy->watch_us = is_held ? now_us + WATCH_US : 0;
     }
-    return busy->turn_us != 0 ? busy->turn_us : UINT64_MAX;
+    return busy->watch_us != 0 ? busy->watch_us : UINT64_MAX;
 }
 
 /* --- giving back --- */
@@ -204,7 +189,7 @@ void busy_give_back_planned(struct rg_consumer *self)
         window_revoke(self);
     }
     conn_write_soon(self->client);
-    try_again(self);
+    consumer_look_again(self);
 }
 
 /* Returns when to call it again. All consumers get the same times, which saves wakeups. */
@@ -214,7 +199,7 @@ static uint64_t surplus_check(struct rg_consumer *self, uint64_t now_us)
         busy_give_back_planned(self);
     }
     uint64_t most = window_adapts(self) ? window_check(self, now_us) : UINT64_MAX;
-    if (most != UINT64_MAX && !self->busy.awaits_turn && untaken_count(self) > most) {
+    if (most != UINT64_MAX && untaken_count(self) > most) {
         busy_plan_give_back(self);
     }
     return self->busy.give_back_us != 0 ? self->busy.give_back_us
@@ -291,14 +276,14 @@ static uint64_t progress_check(struct rg_consumer *self, uint64_t now_us)
         busy->is_overdue = false;
         busy_give_back(self);
         /* The program may only wait for a message. Then it must say so, or it never gets one. */
-        try_again(self);
+        consumer_look_again(self);
     }
     return busy->check_us;
 }
 
 uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)
 {
-    uint64_t next_us = turn_watch(self, now_us);
+    uint64_t next_us = suspect_watch(self, now_us);
     next_us = min_u64(next_us, surplus_check(self, now_us));
     return min_u64(next_us, progress_check(self, now_us));
 }

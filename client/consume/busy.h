@@ -24,14 +24,14 @@ struct busy {
     atomic_bool
         is_guarded;      /* the program takes no record of the current delivery without the lock */
     bool is_overdue;     /* a message has passed work_ms since the program last asked */
-    bool awaits_turn;    /* see busy_may_begin */
     bool closes_as_loss; /* see consumer_count_close_as_loss */
     uint64_t work_ms;    /* see rg_consumer_limit_work; 0: no limit */
     uint64_t seen;       /* `asks` plus `untaken` at the last check */
     uint64_t still_us;   /* since then, the program has left messages waiting */
     uint64_t batch_us;   /* messages taken until then were in a batch that passed work_ms */
     uint64_t check_us;   /* when to check again */
-    uint64_t turn_us;    /* the same, while it has or awaits the turn; otherwise 0 */
+    uint64_t watch_us;   /* the same, while the program has a suspect; otherwise 0 */
+    uint64_t suspect;    /* the last one that it has begun */
     uint64_t give_back_us; /* see busy_plan_give_back; 0: that is not planned */
     bool told_in_handler;  /* the last Extend.in_handler */
     pthread_t taker;       /* of the last suspect */
@@ -47,9 +47,8 @@ void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery);
 void busy_end(struct rg_consumer *self);
 /* The consumer has lost its attachment. */
 void busy_reset(struct rg_consumer *self);
-/* May the program get the next message of the current delivery (turn.h)? If not, `awaits_turn` is
- * set, until the consumer is woken to try again. */
-bool busy_may_begin(struct rg_consumer *self);
+/* The process has another consumer from now on. */
+void busy_note_company(struct rg_consumer *self);
 /* The program is about to get this message. It may end the process, so the server must know
  * before. May release the lock for a moment. */
 void busy_announce(struct rg_consumer *self, uint64_t offset);

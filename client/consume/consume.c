@@ -323,9 +323,9 @@ void consumer_lost_group(struct rg_client *client, uint32_t channel, uint64_t la
 
 static void consumer_free(struct rg_consumer *self)
 {
+    company_leave(self);
     client_lock(self->client);
     list_remove(&self->of_busy);
-    turn_leave(self);
     client_unlock(self->client);
     LIST_POP_EACH (struct event_item, item, &self->events, of_queue) {
         event_free(item);
@@ -374,7 +374,7 @@ static struct rg_consumer *consumer_new(struct rg_client *client, const char *st
     acks_init(&self->acks);
     commits_init(&self->commits);
     self->identity = entropy_u64() | 1;
-    turn_join(self);
+    company_join(self);
     return self;
 }
 
@@ -509,7 +509,7 @@ static int consumer_push(struct rg_consumer *self)
 static bool consumer_can_push(const struct rg_consumer *self)
 {
     return self->options.on_message != NULL && !atomic_load(&self->is_rewinding) &&
-           !self->busy.awaits_turn && (!list_is_empty(&self->deliveries) || self->walk.left != 0);
+           (!list_is_empty(&self->deliveries) || self->walk.left != 0);
 }
 
 void consumers_call_back(struct rg_client *client)

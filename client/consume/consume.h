@@ -13,7 +13,7 @@
 #include "client/consume/away.h"
 #include "client/consume/busy.h"
 #include "client/consume/commit.h"
-#include "client/consume/turn.h"
+#include "client/consume/company.h"
 #include "client/consume/window.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -110,7 +110,7 @@ struct rg_consumer {
     struct away away;
 
     uint64_t identity; /* Consume.identity */
-    struct turn turn;
+    struct company company;
 
     atomic_bool is_topic; /* it has all partitions of a topic, so its offsets are positions */
     bool has_gaps;        /* its group is keyed or filtered, or has priorities */
@@ -283,7 +283,7 @@ void consumer_give_back_walk(struct rg_consumer *self);
 
 /* --- pull.c --- */
 
-/* The next record. Returns 1, 0 if there is none, ERR_AGAIN (busy_may_begin) or ERR_PROTOCOL.
+/* The next record. Returns 1, 0 if there is none, or ERR_PROTOCOL.
  * Called by the thread that pulls or pushes, without the lock. */
 int consumer_take(struct rg_consumer *self, struct rg_record *ret_record);
 /* That thread has no record for the program, which is ready for one. Lock held. */

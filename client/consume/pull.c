@@ -94,13 +94,6 @@ static int consumer_walk(struct rg_consumer *self, struct rg_record *ret_record)
     return result;
 }
 
-/* Like consumer_walk, or ERR_AGAIN if another consumer has the turn. Lock held. */
-static int consumer_walk_in_turn(struct rg_consumer *self, struct rg_record *ret_record)
-{
-    bool has_next = self->walk.left != 0 && self->walk_generation == atomic_load(&self->generation);
-    return has_next && !busy_may_begin(self) ? ERR_AGAIN : consumer_walk(self, ret_record);
-}
-
 /* consumer_walk has just returned `result`. Go on to the first record that is not skipped, if need
  * be in the next deliveries. Lock held. */
 static int consumer_pass_skipped(struct rg_consumer *self, int result, struct rg_record *record)
@@ -109,7 +102,7 @@ static int consumer_pass_skipped(struct rg_consumer *self, int result, struct rg
         if (result == 0 && !consumer_open_next(self)) {
             break;
         }
-        result = consumer_walk_in_turn(self, record);
+        result = consumer_walk(self, record);
     }
     return result;
 }
@@ -123,7 +116,7 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
     if (atomic_load(&self->is_rewinding)) {
         return 0;
     }
-    bool needs_lock = self->busy.current.announce || turn_is_taken() ||
+    bool needs_lock = self->busy.current.announce ||
                       atomic_load_explicit(&self->busy.is_guarded, memory_order_relaxed);
     int result = needs_lock ? 0 : consumer_walk(self, ret_record);
     if (result == 1 && !consumer_owes_credit(self) &&
@@ -135,7 +128,7 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
     busy_give_back_planned(self);
     busy_end(self);
     if (needs_lock) {
-        result = consumer_walk_in_turn(self, ret_record);
+        result = consumer_walk(self, ret_record);
     }
     if (result == 1) {
         window_renew(self);
@@ -204,7 +197,7 @@ int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
     uint64_t until_us = 0;
     for (;;) {
         int result = consumer_take(consumer, ret_record);
-        if (result != 0 && result != ERR_AGAIN) {
+        if (result != 0) {
             return result == 1 ? 0 : error_note(result, "a delivery cannot be read");
         }
         if (until_us == 0) {
@@ -214,11 +207,7 @@ int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
             pthread_testcancel(); /* a busy consumer may never reach the wait in channel_wait */
         }
         client_lock(client);
-        if (result == 0) {
-            result = consumer_wait(consumer, until_us);
-        } else {
-            result = consumer->busy.awaits_turn ? channel_wait(&consumer->channel, until_us) : 0;
-        }
+        result = consumer_wait(consumer, until_us);
         client_unlock(client);
         if (result < 0) {
             return result;

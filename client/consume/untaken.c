@@ -3,6 +3,7 @@
 #include "common/base/minmax.h"
 
 #include "client/consume/consume.h"
+#include "client/consume/wakeup.h"
 
 uint64_t untaken_in_current(const struct rg_consumer *self)
 {
@@ -76,4 +77,26 @@ void consumer_give_back_queue(struct rg_consumer *self)
     LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
         delivery_free(delivery);
     }
+}
+
+/* The book also has the rest of the current delivery, which the program has not taken. */
+static bool is_at_work(struct rg_consumer *consumer)
+{
+    struct range held;
+    return acks_find_held(&consumer->acks, 0, &held) &&
+           (held.first < atomic_load(&consumer->busy.untaken) ||
+            acks_find_held(&consumer->acks, atomic_load(&consumer->walk_last) + 1, &held));
+}
+
+bool consumer_has_in_hand(struct rg_consumer *consumer)
+{
+    if (consumer == NULL) {
+        return false;
+    }
+    client_lock(consumer->client);
+    acks_send(consumer); /* until then, the book has them */
+    client_wake(consumer->client);
+    bool has_some = is_at_work(consumer);
+    client_unlock(consumer->client);
+    return has_some;
 }

@@ -72,7 +72,7 @@ bool groups_deliver_send(struct groups *self, const struct group_page *page,
                          const struct stream_page *read)
 {
     struct member *member = member_of(page->member);
-    if (group_page_is_watched(member->hosted->group, page)) {
+    if (group_page_is_watched(page)) {
         VIEW_WRITE(&self->meta, deliver, .announce = true,
                    .isolate_ms = group_page_isolate_ms(member->hosted->group, page));
     }

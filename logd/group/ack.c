@@ -72,7 +72,7 @@ void group_let_go(struct group *self, struct group_member *member, uint64_t firs
     INVARIANT(count == range_length(first, last));
     self->held -= count;
     removed_let_go(self, member, first, last);
-    suspects_let_go(self, member, first, last);
+    suspects_let_go(member, first, last);
 }
 
 static uint32_t saturated(uint32_t count, int more)

@@ -64,8 +64,6 @@ void group_do_nack(struct group *self, struct group_member *member, const struct
         if (!nack->has_delay) {
             struct group_tries tries = group_tries_at(self, at, until, &until);
             delay_ms = backoff_ms(self, tries.failed < UINT32_MAX ? tries.failed + 1 : UINT32_MAX);
-            delay_ms =
-                nack->backoff_ms_max != 0 ? min_u64(delay_ms, nack->backoff_ms_max) : delay_ms;
         }
         if (delay_ms == 0) { /* the back-off is 0 */
             group_give_back(self, member, at, until, !nack->no_count, member->number);
@@ -89,8 +87,10 @@ static void group_ripen(struct group *self)
         range.last = deaths_part(self, range.first, range.last, 0, &dies);
         group_dues_clear_range(&self->delayed_dues, self->delayed, range.first, range.last);
         if (dies) {
-            group_blame(self, span_of("the consumer went away, or its time is over"),
-                        (struct span){0});
+            const char *reason = suspects_is_unproven(self, range.first)
+                                     ? "the consumer went away; other work may have caused that"
+                                     : "the consumer went away, or its time is over";
+            group_blame(self, span_of(reason), (struct span){0});
             deaths_die(self, range.first, range.last, RAILGUN__DEAD__REASON__MAX_FAILED);
         } else {
             group_make_ready(self, range.first, range.last, range.value, 0);

@@ -198,7 +198,7 @@ static bool member_is_able(const struct group *self, const struct group_member *
 {
     uint64_t held = ranges_total(member->held);
     if (member->is_blocked || member->is_draining || member->is_stale || member->is_busy ||
-        member->stands_by || member->awaits_log || suspects_hold_up(self, member) ||
+        member->stands_by || member->awaits_log || member->suspicion.trial.is_alone ||
         !exclusive_is_able(self, member) || member->credit_messages == 0 ||
         member->credit_bytes <= 0 ||
         group_member_in_flight(member) >= self->state.limits.member_in_flight_max) {

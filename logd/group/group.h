@@ -167,7 +167,6 @@ struct group_page {
     bool is_again;              /* true: messages that are ready; false: new ones */
     uint64_t last;              /* it must not go beyond this offset */
     enum suspect_rank rank;     /* of its first message */
-    bool is_trial;              /* the member gets these suspects in its turn */
     const struct ranges *among; /* it may have only these ready messages; NULL: any */
     uint32_t priority;          /* of these */
 };
@@ -242,7 +241,6 @@ struct group_nack {
     bool is_unseen; /* with no_count and no delay: GROUP_UNSEEN */
     bool has_delay;
     uint64_t delay_ms;
-    uint64_t backoff_ms_max; /* 0: no limit */
 };
 void group_handle_nack(struct group *self, struct group_member *member,
                        const struct group_nack *nack, uint64_t first, uint64_t last,

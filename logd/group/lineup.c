@@ -15,15 +15,13 @@ static void place(struct group_dues *dues, struct ranges *map, struct range run,
 static void sort_alike(struct group *self, struct range run, enum suspect_rank rank)
 {
     struct group_suspects *suspects = &self->suspects;
-    bool belongs = suspects_are_isolated(self) && (rank == RANK_SUSPECT || rank == RANK_PRIME);
+    bool belongs = suspects_are_isolated(self) && rank == RANK_SUSPECT;
     if (belongs && run.value != GROUP_IN_LINE) {
         place(&self->ready_dues, self->ready, run, GROUP_IN_LINE);
         if (self->priorities != NULL) {
             lanes_remove(self, run.first, run.last);
         }
-        place(&suspects->line_dues, suspects->line, run,
-              suspects_is_urgent(self, rank) ? run.value & GROUP_AVOID_MASK
-                                             : max_u64(run.value, GROUP_AVOID_MASK + 1));
+        place(&suspects->line_dues, suspects->line, run, run.value);
     } else if (!belongs && run.value == GROUP_IN_LINE) {
         place(&self->ready_dues, self->ready, run, 0);
         if (self->priorities != NULL) {
@@ -54,9 +52,6 @@ void lineup_remove(struct group *self, uint64_t first, uint64_t last)
     struct group_suspects *suspects = &self->suspects;
     if (!lineup_is_empty(self)) {
         group_dues_clear_range(&suspects->line_dues, suspects->line, first, last);
-        if (lineup_is_empty(self)) {
-            suspects_end_wait(self);
-        }
     }
 }
 

@@ -227,7 +227,7 @@ bool group_is_standing_still(const struct group *self, uint64_t end)
     MEMBER_EACH (self, member) {
         if (member->credit_messages > 0 && member->credit_bytes > 0 && !member->is_draining &&
             !member->is_busy && !member->stands_by && !member->awaits_log &&
-            !suspects_hold_up(self, member) &&
+            !member->suspicion.trial.is_alone &&
             group_member_in_flight(member) < self->state.limits.member_in_flight_max &&
             (ranges_total(member->held) == 0 ||
              member->need_bytes <= (uint64_t) member->credit_bytes) &&

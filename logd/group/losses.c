@@ -10,6 +10,22 @@ enum {
     RETURN_MS = 500, /* a dead letter waits so long for a program that has only been cut off */
     TURNS_MAX = 32,  /* so many last attempts may wait for each other */
     HAS_FAILED = 1 << 8,
+    REPEATS_NEEDED = 2,   /* rule 4 */
+    UNEXPLAINED_MAX = 10, /* rule 5 */
+    SHUFFLE_MS = 64,
+    SPREAD_MS_MIN = 2000, /* see spread_ms */
+    SPREAD_MS_MAX = 10000,
+    SPREAD_PER_LASTED = 8,
+    SPREAD_PER_TOLERANCE = 32,
+    TOLERANCE_MS_MIN = 25,
+};
+
+/* What the crashes beside other work have shown about one message. */
+struct history {
+    uint64_t lasted_ms;   /* from its start to the last crash, plus 1; 0: unknown */
+    unsigned repeats;     /* so many crashes before that one came equally soon, in a row */
+    unsigned unexplained; /* crashes as a suspect that have counted for no message */
+    bool is_unproven;     /* the last crash has counted, although the message was not alone */
 };
 
 /* What the loss of one member has changed. */
@@ -27,13 +43,7 @@ struct scene {
     bool is_lease; /* its time is over, and its program never says what it does */
     bool held_one;
     bool began_one;
-    bool tried_one;
-    bool has_blamed;
-};
-
-struct verdict {
-    enum suspect_rank rank;
-    bool has_failed;
+    uint64_t culprit; /* by rule 4; 0: none */
 };
 
 static void loss_destroy(struct group_suspects *suspects, struct loss *loss)
@@ -64,10 +74,10 @@ void suspects_release(struct group *self)
     }
     INVARIANT(self->suspects.loss_count == 0);
     ranges_destroy(&self->suspects.ranks);
-    ranges_destroy(&self->suspects.lasted);
+    ranges_destroy(&self->suspects.histories);
     ranges_destroy(&self->suspects.line);
     group_dues_release(&self->suspects.line_dues);
-    suspects_end_wait(self);
+    self->suspects.pause = (struct group_pause){0};
     self->suspects.first_until_ms = 0;
     self->suspects.last_tries_ms = 0;
 }
@@ -76,7 +86,7 @@ void suspects_forget(struct group *self, uint64_t first, uint64_t last)
 {
     if (self->suspects.ranks != NULL) {
         ranges_clear_range(self->suspects.ranks, first, last);
-        ranges_clear_range(self->suspects.lasted, first, last);
+        ranges_clear_range(self->suspects.histories, first, last);
         lineup_remove(self, first, last);
         if (ranges_count(self->suspects.ranks) == 0) {
             suspects_release(self);
@@ -84,43 +94,119 @@ void suspects_forget(struct group *self, uint64_t first, uint64_t last)
     }
 }
 
-/* --- judging --- */
+/* --- histories --- */
 
-static struct verdict no_failure(enum suspect_rank rank, enum suspect_rank least)
+/* Return the history of `at`. Lowers *last to where it changes. */
+static struct history history_at(const struct group *self, uint64_t at, uint64_t *last)
 {
-    return (struct verdict){rank > least ? rank : least, false};
+    uint64_t value = group_value_at(self->suspects.histories, at, last);
+    return (struct history){value >> 17, value >> 9 & UINT8_MAX, value >> 1 & UINT8_MAX, value & 1};
 }
 
-static struct verdict verdict_of(const struct scene *scene, enum suspect_rank rank, bool is_begun)
+static void history_set(struct group *self, uint64_t first, uint64_t last, struct history history)
+{
+    ranges_set(self->suspects.histories, first, last,
+               history.lasted_ms << 17 | min_u64(history.repeats, UINT8_MAX) << 9 |
+                   min_u64(history.unexplained, UINT8_MAX) << 1 | history.is_unproven);
+}
+
+bool suspects_is_unproven(const struct group *self, uint64_t offset)
+{
+    return history_at(self, offset, &(uint64_t){offset}).is_unproven;
+}
+
+/* Return over which time the next start of a suspect is spread. That time is much longer than the
+ * difference up to which two crashes count as equally soon. */
+static uint64_t spread_ms(const struct group *self, struct history history)
+{
+    return min_u64(max_u64(SPREAD_PER_LASTED * history.lasted_ms, SPREAD_MS_MIN),
+                   min_u64(self->state.limits.isolate_ms / 2, SPREAD_MS_MAX));
+}
+
+/* Add this crash to the history of a message that was begun at `begun_ms`. */
+static struct history history_after(const struct group *self, struct history history,
+                                    uint64_t begun_ms)
+{
+    uint64_t lasted_ms = self->now_ms - min_u64(begun_ms, self->now_ms) + 1;
+    uint64_t apart_ms =
+        max_u64(lasted_ms, history.lasted_ms) - min_u64(lasted_ms, history.lasted_ms);
+    uint64_t tolerance_ms =
+        max_u64(spread_ms(self, history) / SPREAD_PER_TOLERANCE, TOLERANCE_MS_MIN);
+    bool repeats = history.lasted_ms != 0 && apart_ms <= tolerance_ms;
+    return (struct history){lasted_ms, repeats ? history.repeats + 1 : 0, history.unexplained,
+                            false};
+}
+
+/* Note how long each begun message of a crashed member has lasted. Return the only one that has
+ * lasted equally long often enough, or 0. */
+static uint64_t note_crash(struct group *self, const struct group_member *member)
+{
+    uint64_t culprit = 0;
+    uint64_t candidates = 0;
+    RANGE_EACH (begun, member->suspicion.begun) {
+        for (uint64_t at = begun.first, last; at <= begun.last; at = last + 1) {
+            last = begun.last;
+            struct history history = history_after(self, history_at(self, at, &last), begun.value);
+            if (group_value_at(self->suspects.ranks, at, &last) != RANK_SUSPECT) {
+                history.repeats = 0; /* it has not started at a random time */
+            }
+            history_set(self, at, last, history);
+            if (history.repeats >= REPEATS_NEEDED) {
+                culprit = at;
+                candidates += range_length(at, last);
+            }
+        }
+    }
+    return candidates == 1 ? culprit : 0;
+}
+
+/* --- judging --- */
+
+static enum suspect_rank rank_after(const struct scene *scene, enum suspect_rank rank,
+                                    bool is_begun)
+{
+    bool names_all = scene->member->identity != 0;
+    if (!names_all) {
+        return rank == RANK_CLEAR && !scene->held_one ? RANK_LOST : RANK_SUSPECT;
+    }
+    if (rank == RANK_CLEAR || !is_begun) {
+        return rank == RANK_CLEAR ? RANK_LOST : rank;
+    }
+    return rank == RANK_LOST && !scene->began_one ? RANK_BEGUN : RANK_SUSPECT;
+}
+
+/* Has a message that was at work failed? Otherwise the crash may be noted as unexplained. */
+static bool has_failed(const struct scene *scene, enum suspect_rank rank, uint64_t offset,
+                       struct history *history)
 {
     const struct group_member *member = scene->member;
-    const struct group_suspicion *suspicion = &member->suspicion;
-    bool may_fail = is_begun && !suspicion->is_among_others;
-    if (member->identity == 0 && scene->held_one) {
-        return (struct verdict){RANK_PRIME, may_fail || !member->tells_busy};
+    bool is_alone = scene->held_one && !member->suspicion.is_among_others;
+    if (rank != RANK_SUSPECT) {
+        return is_alone && member->identity == 0;
     }
-    if (may_fail && scene->held_one && rank >= RANK_SUSPECT) {
-        return (struct verdict){RANK_PRIME, true};
+    history->is_unproven =
+        !is_alone &&
+        (scene->culprit != 0 ? scene->culprit == offset : ++history->unexplained > UNEXPLAINED_MAX);
+    return is_alone || history->is_unproven;
+}
+
+/* Plan how long the next suspect waits. If its process has other consumers, their suspects must
+ * start at another time. Otherwise it only waits for a member with which it can be alone. */
+static void pause_plan(struct group *self, const struct scene *scene, struct history history)
+{
+    struct group_pause pause = {.ends_early = !scene->member->suspicion.is_among_others};
+    uint64_t isolate_ms = self->state.limits.isolate_ms;
+    pause.length_ms = pause.ends_early ? isolate_ms - prng_below(&self->prng, isolate_ms / 2 + 1)
+                                       : prng_below(&self->prng, spread_ms(self, history) + 1);
+    self->suspects.pause = pause;
+}
+
+void losses_spread_starts(struct group *self, uint64_t offset)
+{
+    struct history history = history_at(self, offset, &(uint64_t){offset});
+    if (history.repeats != 0) {
+        self->suspects.pause.length_ms = prng_below(&self->prng, spread_ms(self, history) + 1);
     }
-    if (is_begun && rank >= RANK_SUSPECT && suspicion->is_in_handler && !suspicion->is_collecting) {
-        return (struct verdict){RANK_PRIME, false};
-    }
-    if (may_fail && rank == RANK_BATCH) {
-        return (struct verdict){RANK_BATCH, true};
-    }
-    if (may_fail && rank >= RANK_SUSPECT && suspicion->is_collecting) {
-        /* A program that still asks for more may have put thousands into a queue of its own. */
-        return member->is_busy ? (struct verdict){RANK_BATCH, true}
-                               : (struct verdict){rank, !scene->has_blamed};
-    }
-    if (rank == RANK_CLEAR || (member->identity != 0 && !is_begun)) {
-        return no_failure(rank, RANK_LOST);
-    }
-    if (rank >= RANK_SUSPECT && scene->tried_one) {
-        return no_failure(rank, RANK_PRIME);
-    }
-    bool is_likely = member->identity == 0 || scene->began_one || rank == RANK_BEGUN;
-    return no_failure(rank, is_likely ? RANK_SUSPECT : RANK_BEGUN);
 }
 
 /* A lease of one message has failed. If one attempt is left, plan a turn for it that is as long as
@@ -141,53 +227,68 @@ static uint64_t turn_plan(struct group *self, const struct group_member *member,
     return wait_ms;
 }
 
-static void note_lasted(struct group *self, const struct group_trial *trial)
+/* Take back [first, last], for which the crash counts. `rank` is the one before it. */
+static void take_failed(struct group *self, const struct scene *scene, enum suspect_rank rank,
+                        struct range run, bool dies)
 {
-    uint64_t last = trial->first;
-    uint64_t before_ms = group_value_at(self->suspects.lasted, trial->first, &last);
-    ranges_set(self->suspects.lasted, trial->first, last,
-               max_u64(before_ms, self->now_ms - trial->since_ms));
+    uint64_t wait_ms = 0;
+    if (dies) {
+        wait_ms = scene->loss != NULL ? RETURN_MS : 0;
+    } else if (scene->is_lease && scene->held_one && suspects_are_isolated(self)) {
+        wait_ms = turn_plan(self, scene->member, run.first);
+    }
+    if (rank == RANK_SUSPECT && !group_limits_failures(self)) { /* others must go first */
+        group_do_nack(self, scene->member, &(struct group_nack){0}, run.first, run.last);
+    } else if (wait_ms != 0) {
+        group_delay(self, scene->member, true, run.first, run.last, self->clock_ms + wait_ms);
+    } else {
+        group_give_back(self, scene->member, run.first, run.last, true, scene->avoid);
+    }
 }
 
 /* Judge the messages from `first` on that are alike, at most up to `last`. */
-static void judge_alike(struct group *self, struct scene *scene, uint64_t first, uint64_t last)
+static void judge_alike(struct group *self, const struct scene *scene, uint64_t first,
+                        uint64_t last)
 {
-    const struct group_limits *limits = &self->state.limits;
     struct group_member *member = scene->member;
+    bool counts_all = self->state.limits.on_crash == GROUP_CRASH_COUNT;
     enum suspect_rank rank = (enum suspect_rank) group_value_at(self->suspects.ranks, first, &last);
     bool is_begun = group_value_at(member->suspicion.begun, first, &last) != 0;
+    struct history history = history_at(self, first, &last);
     bool dies;
-    last = deaths_part(self, first, is_begun && !scene->has_blamed ? first : last, 1, &dies);
-    struct verdict verdict = limits->on_crash == GROUP_CRASH_COUNT
-                                 ? (struct verdict){RANK_CLEAR, true}
-                                 : verdict_of(scene, rank, is_begun);
-    scene->has_blamed |= verdict.has_failed;
-    ranges_set(self->suspects.ranks, first, last, verdict.rank);
+    last = deaths_part(self, first, is_begun ? first : last, 1, &dies);
+    /* A member without an identity names a message only if no other one waits behind it. */
+    bool was_at_work =
+        is_begun || !member->tells_busy || (member->identity == 0 && !scene->held_one);
+    bool fails = counts_all || (was_at_work && has_failed(scene, rank, first, &history));
+    enum suspect_rank new_rank = counts_all ? RANK_CLEAR : rank_after(scene, rank, is_begun);
+    ranges_set(self->suspects.ranks, first, last, new_rank);
+    history_set(self, first, last, history);
     if (scene->loss != NULL) {
-        ranges_set(scene->loss->before, first, last, rank + (verdict.has_failed ? HAS_FAILED : 0U));
+        ranges_set(scene->loss->before, first, last, rank + (fails ? HAS_FAILED : 0U));
     }
-    bool is_tried = first == member->suspicion.trial.first;
-    if (verdict.rank == RANK_PRIME && is_tried) {
-        note_lasted(self, &member->suspicion.trial);
+    if (new_rank == RANK_SUSPECT && was_at_work) {
+        pause_plan(self, scene, history);
     }
-    if (verdict.rank >= RANK_SUSPECT && (verdict.rank != rank || is_tried) && !verdict.has_failed) {
-        self->suspects.first_until_ms = 0; /* its worker is empty when it has started again */
-    }
-    bool never_dies = !group_limits_failures(self);
-    uint64_t wait_ms = 0;
-    if (verdict.has_failed && dies) {
-        wait_ms = scene->loss != NULL ? RETURN_MS : 0;
-    } else if (verdict.has_failed && verdict.rank == RANK_PRIME && scene->is_lease) {
-        wait_ms = turn_plan(self, member, first);
-    }
-    if (verdict.has_failed && rank >= RANK_SUSPECT && never_dies) { /* others must go first */
-        struct group_nack nack = {.backoff_ms_max =
-                                      verdict.rank == RANK_BATCH ? limits->isolate_ms : 0};
-        group_do_nack(self, member, &nack, first, last);
-    } else if (wait_ms != 0) {
-        group_delay(self, member, true, first, last, self->clock_ms + wait_ms);
+    if (fails) {
+        take_failed(self, scene, rank, (struct range){first, last, 0}, dies);
+    } else if (rank == RANK_SUSPECT && was_at_work && !scene->held_one &&
+               !exclusive_is_strict(self)) { /* they must not meet in the same order again */
+        group_delay(self, member, false, first, last,
+                    self->clock_ms + 1 + prng_below(&self->prng, SHUFFLE_MS));
     } else {
-        group_give_back(self, member, first, last, verdict.has_failed, scene->avoid);
+        group_give_back(self, member, first, last, false, scene->avoid);
+    }
+}
+
+static void ranks_ensure(struct group_suspects *suspects)
+{
+    if (suspects->ranks == NULL) {
+        suspects->ranks = ranges_new();
+        suspects->histories = ranges_new();
+        suspects->line = ranges_new();
+        suspects->line_dues.shift = GROUP_AVOID_BITS;
+        list_init(&suspects->losses);
     }
 }
 
@@ -202,18 +303,17 @@ void losses_judge(struct group *self, struct group_member *member, uint64_t firs
         .is_lease = !is_gone && !member->tells_busy,
         .held_one = ranges_total(member->held) == 1 && !suspicion->had_others,
         .began_one = suspicion->begun != NULL && ranges_total(suspicion->begun) == 1,
-        .tried_one = suspicion->trial.first != 0 && suspicion->trial.first == suspicion->trial.last,
     };
     struct range held;
+    /* Other groups of the member's process must draw other times. */
+    prng_init(&self->prng, prng_below(&self->prng, UINT64_MAX) ^ member->identity);
+    if (is_gone && suspicion->begun != NULL) { /* deadlines all come equally soon */
+        ranks_ensure(suspects);
+        scene.culprit = note_crash(self, member);
+    }
     while (ranges_find_from(member->held, first, &held) && held.first <= last) {
-        if (suspects->ranks == NULL) { /* also after a dead letter, if it had the last rank */
-            INVARIANT(scene.loss == NULL);
-            suspects->ranks = ranges_new();
-            suspects->lasted = ranges_new();
-            suspects->line = ranges_new();
-            suspects->line_dues.shift = GROUP_AVOID_BITS;
-            list_init(&suspects->losses);
-        }
+        INVARIANT(suspects->ranks != NULL || scene.loss == NULL);
+        ranks_ensure(suspects); /* also after a dead letter, if it had the last rank */
         if (scene.loss == NULL && is_gone && member->identity != 0) {
             scene.loss = loss_new(suspects, member->identity);
         }

@@ -1,22 +1,18 @@
-/* group_suspects: delivers suspects; see the header. Owns the turn, and the members' suspicions.
+/* group_suspects: delivers suspects; see the header. Owns the pause, and the members' suspicions.
  * Must never keep other messages from a member without a time at which that ends. */
 #include "logd/group/suspects.h"
 
 #include "logd/group/private.h"
 
-enum { SINGLE_MS = 2000, PAGE_MAX = 4096, PAGE_RANGES_MAX = 256 };
-/* After so many waits for an empty member, even a RANK_PRIME comes with company. Then it is either
- * done, or its crash makes a member empty. */
-enum { WAITS_IN_VAIN_MAX = 8 };
+enum {
+    DOUBLINGS_MAX = 12,
+    PAGE_RANGES_MAX = 256,
+    ASK_MS = 1000, /* a program that asks for so long outside a handler collects a batch */
+};
 
 bool suspects_are_isolated(const struct group *self)
 {
     return self->suspects.ranks != NULL && self->state.limits.on_crash == GROUP_CRASH_ISOLATE;
-}
-
-bool suspects_is_urgent(const struct group *self, enum suspect_rank rank)
-{
-    return rank == RANK_PRIME && group_limits_failures(self);
 }
 
 static void wake_at(struct group *self, uint64_t at_ms)
@@ -26,9 +22,10 @@ static void wake_at(struct group *self, uint64_t at_ms)
     }
 }
 
-static uint64_t wait_end_ms(const struct group *self)
+/* Return a random time from half of `most_ms` to all of it. */
+static uint64_t draw_ms(struct group *self, uint64_t most_ms)
 {
-    return self->now_ms + self->state.limits.isolate_ms;
+    return most_ms - prng_below(&self->prng, most_ms / 2 + 1);
 }
 
 uint64_t group_suspect_count(const struct group *self)
@@ -49,17 +46,6 @@ static bool is_excused(const struct group *self, const struct group_member *memb
     return self->state.limits.on_crash == GROUP_CRASH_IGNORE || member->suspicion.has_returned;
 }
 
-static void search_again(struct group *self)
-{
-    self->suspects.page_max = 1;
-    self->suspects.single_until_ms = 0;
-    suspects_end_wait(self);
-    MEMBER_EACH (self, member) {
-        member->suspicion.is_collecting &=
-            member->suspicion.begun != NULL && ranges_count(member->suspicion.begun) != 0;
-    }
-}
-
 void suspects_expire(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
 {
     if (group_has_rule(self, member, RULE_DEADLINE_IS_FAILURE)) {
@@ -68,7 +54,7 @@ void suspects_expire(struct group *self, struct group_member *member, uint64_t f
         group_take_back(self, member, first, last, member->number);
     } else {
         losses_judge(self, member, first, last, false);
-        search_again(self);
+        member->suspicion.doublings = 0;
     }
 }
 
@@ -119,40 +105,14 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
     }
     if (is_lost && !is_excused(self, member) && ranges_count(member->held) != 0) {
         losses_judge(self, member, 0, UINT64_MAX, true);
-        search_again(self);
     }
     while (ranges_lowest(member->held, &held)) {
         group_take_back(self, member, held.first, held.last, 0);
     }
     suspects_member_changed(self, member);
-    if (self->suspects.kept == member) {
-        self->suspects.kept = NULL;
-    }
 }
 
 /* --- who gets the next suspect --- */
-
-static void keep_nobody(struct group *self)
-{
-    struct group_member *kept = self->suspects.kept;
-    self->suspects.kept = NULL;
-    if (kept != NULL) {
-        group_member_changed(self, kept);
-    }
-}
-
-void suspects_end_wait(struct group *self)
-{
-    self->suspects.waits_until_ms = 0;
-    self->suspects.waits_in_vain = 0;
-    keep_nobody(self);
-}
-
-bool suspects_hold_up(const struct group *self, const struct group_member *member)
-{
-    return member->suspicion.trial.is_alone || member->suspicion.is_stepping ||
-           (self->suspects.kept == member && ranges_count(member->held) != 0);
-}
 
 static bool has_passed(const struct group *self, uint64_t at_ms)
 {
@@ -165,40 +125,33 @@ static bool others_go_first(const struct group *self)
            !has_passed(self, self->suspects.others_until_ms);
 }
 
-/* A member is held up from now on. The time of the others begins with their next delivery. */
-static void go_first(struct group *self)
+static bool is_empty(const struct group_member *member)
 {
-    struct group_suspects *suspects = &self->suspects;
-    if (suspects->first_until_ms == 0 || has_passed(self, suspects->others_until_ms)) {
-        suspects->first_until_ms = wait_end_ms(self);
-    }
-    suspects->others_until_ms = 0;
+    return ranges_count(member->held) == 0;
 }
 
-static bool fills_batch(const struct group_member *member)
-{
-    return member->suspicion.is_collecting && !member->suspicion.is_in_handler;
-}
-
+/* An empty member that names nothing, such as a lease, holds nobody up by taking a suspect. */
 static bool needs_turn(const struct group_member *member)
 {
-    return member->tells_busy || ranges_count(member->held) != 0;
+    return member->tells_busy || !is_empty(member);
 }
 
-/* Of the members that could take a suspect, the best is an empty one, then one that fills a batch,
- * and then the one that holds least. */
+/* How many more suspects may the member get now? */
+static uint64_t trial_room(const struct group_member *member)
+{
+    uint64_t most = UINT64_C(1) << member->suspicion.doublings;
+    return most - min_u64(member->suspicion.trial.count, most);
+}
+
+/* Of the members that may get a suspect, return the one that holds least, or NULL. */
 static struct group_member *best_member(const struct group *self, uint64_t avoid)
 {
     struct group_member *best = NULL;
     uint64_t best_cost = UINT64_MAX;
     LIST_EACH (struct group_member, member, &self->ready_members, ready) {
         uint64_t held = ranges_total(member->held);
-        uint64_t cost = held == 0             ? (member->number & GROUP_AVOID_MASK) == avoid
-                        : fills_batch(member) ? 2
-                                              : 2 + held;
-        bool may_try = member->suspicion.trial.first == 0 &&
-                       (self->suspects.trier == NULL || !needs_turn(member));
-        if ((may_try || fills_batch(member)) && cost < best_cost) {
+        uint64_t cost = held == 0 ? (member->number & GROUP_AVOID_MASK) == avoid : 1 + held;
+        if (trial_room(member) != 0 && cost < best_cost) {
             best = member;
             best_cost = cost;
         }
@@ -206,54 +159,36 @@ static struct group_member *best_member(const struct group *self, uint64_t avoid
     return best;
 }
 
-static void keep_free(struct group *self, struct group_member *member)
+/* Must suspects wait, although this member could take one? Begins the pause if it is planned. */
+static bool is_pausing(struct group *self, const struct group_member *member)
 {
-    struct group_suspects *suspects = &self->suspects;
-    if (suspects->waits_until_ms <= self->now_ms) {
-        suspects->waits_in_vain += suspects->waits_until_ms != 0;
-        suspects->waits_until_ms = wait_end_ms(self);
-        go_first(self);
+    struct group_pause *pause = &self->suspects.pause;
+    if (pause->length_ms != 0) {
+        pause->until_ms = self->now_ms + pause->length_ms;
+        pause->length_ms = 0;
+        wake_at(self, pause->until_ms);
     }
-    suspects->kept = member;
-    wake_at(self, suspects->waits_until_ms);
-    group_member_changed(self, member);
+    return self->now_ms < pause->until_ms && !(pause->ends_early && is_empty(member));
 }
 
 struct group_member *suspects_choose(struct group *self, struct range run, bool has_others)
 {
-    const struct group_suspects *suspects = &self->suspects;
+    struct group_suspects *suspects = &self->suspects;
     struct group_member *member = best_member(self, run.value & GROUP_AVOID_MASK);
-    if (member == NULL || fills_batch(member)) {
-        return member;
+    if (member == NULL || is_pausing(self, member)) {
+        return NULL;
     }
-    enum suspect_rank rank =
-        (enum suspect_rank) group_value_at(suspects->ranks, run.first, &run.last);
-    bool goes_first = !has_others || !others_go_first(self);
-    if (ranges_count(member->held) == 0) {
-        bool is_awaited = suspects->waits_until_ms > self->now_ms;
-        bool can_be_spared = suspects_is_urgent(self, rank) && self->held != 0; /* others work */
-        return goes_first || is_awaited || can_be_spared ? member : NULL;
+    bool is_turn_taken = suspects->trier != NULL && needs_turn(member);
+    if (has_others && (is_turn_taken || others_go_first(self))) {
+        return NULL;
     }
-    if (has_passed(self, suspects->waits_until_ms) &&
-        (rank != RANK_PRIME || suspects->waits_in_vain >= WAITS_IN_VAIN_MAX)) {
-        return member;
+    if (!has_others && suspects->trier == NULL) { /* nobody has waited so far */
+        suspects->first_until_ms = 0;
     }
-    if (goes_first && suspects->kept == NULL) {
-        keep_free(self, member);
-    }
-    return NULL;
+    return member;
 }
 
 /* --- deliveries --- */
-
-/* Must the member get this page one message at a time? A member without an identity announces a
- * message only if no other message waits behind it. */
-static bool is_step(const struct group_page *page)
-{
-    const struct group_member *member = page->member;
-    return member->identity == 0 && member->tells_busy && !member->suspicion.skips_steps &&
-           page->rank >= (member->suspicion.is_collecting ? RANK_SUSPECT : RANK_BATCH);
-}
 
 /* The last offset of a page that begins with these messages, and has no other rank. */
 static uint64_t page_last(const struct group *self, struct range alike, uint64_t count)
@@ -264,12 +199,6 @@ static uint64_t page_last(const struct group *self, struct range alike, uint64_t
         alike.last = next.last;
     }
     return alike.last;
-}
-
-static bool takes_pages(const struct group_member *member)
-{
-    return member->identity == 0 ||
-           (member->suspicion.has_tried && !member->suspicion.has_handlers);
 }
 
 void suspects_plan(const struct group *self, struct group_page *page, uint64_t *count)
@@ -284,34 +213,21 @@ void suspects_plan(const struct group *self, struct group_page *page, uint64_t *
         return;
     }
     page->rank = (enum suspect_rank) next.value;
-    page->is_trial =
-        (page->rank == RANK_SUSPECT || page->rank == RANK_PRIME) && !fills_batch(page->member);
-    if (page->is_trial && page->rank == RANK_SUSPECT && takes_pages(page->member)) {
-        *count = min_u64(*count, suspects->page_max);
-    } else if (page->is_trial || is_step(page)) {
-        *count = 1;
+    if (page->rank == RANK_SUSPECT) {
+        *count = min_u64(*count, trial_room(page->member));
     }
     page->last = page_last(self, next, min_u64(*count, PAGE_RANGES_MAX));
 }
 
-static uint64_t alone_ms(const struct group *self, const struct group_page *page)
+bool group_page_is_watched(const struct group_page *page)
 {
-    uint64_t last = page->first;
-    uint64_t lasted_ms =
-        page->rank == RANK_PRIME ? group_value_at(self->suspects.lasted, page->first, &last) : 0;
-    return max_u64(self->state.limits.isolate_ms, 2 * lasted_ms);
-}
-
-bool group_page_is_watched(const struct group *self, const struct group_page *page)
-{
-    return page->member->identity != 0 &&
-           (page->rank != RANK_CLEAR || self->now_ms < page->member->suspicion.watched_until_ms);
+    return page->member->identity != 0 && page->rank != RANK_CLEAR;
 }
 
 uint32_t group_page_isolate_ms(const struct group *self, const struct group_page *page)
 {
-    bool is_apart = page->member->identity != 0 && page->rank >= RANK_SUSPECT;
-    return is_apart ? (uint32_t) min_u64(alone_ms(self, page), INT32_MAX) : 0;
+    bool is_told = page->member->identity != 0 && page->rank == RANK_SUSPECT;
+    return is_told ? (uint32_t) min_u64(self->state.limits.isolate_ms, INT32_MAX) : 0;
 }
 
 static bool has_any(const struct ranges *map, const struct group_trial *trial)
@@ -320,126 +236,92 @@ static bool has_any(const struct ranges *map, const struct group_trial *trial)
     return map != NULL && ranges_find_from(map, trial->first, &next) && next.first <= trial->last;
 }
 
-/* The member's program has done something, so it has not been waiting for a batch until now. */
+/* Note whether the member's program waits for a batch, from now on. */
 static void watch_asking(struct group *self, struct group_member *member)
 {
     struct group_suspicion *suspicion = &member->suspicion;
-    bool has_begun = suspicion->trial.first != 0 &&
-                     (member->identity == 0 || has_any(suspicion->begun, &suspicion->trial));
-    bool asks =
-        (has_begun || suspicion->is_stepping) && !member->is_busy && !suspicion->is_in_handler;
-    suspicion->asks_until_ms = asks ? wait_end_ms(self) : 0;
-    wake_at(self, asks ? suspicion->asks_until_ms : suspicion->trial.until_ms);
+    struct group_trial *trial = &suspicion->trial;
+    if (trial->first == 0) {
+        return;
+    }
+    bool asks = !member->is_busy && !suspicion->is_in_handler && has_any(suspicion->begun, trial);
+    trial->has_asked = (trial->has_asked || asks) && !suspicion->is_in_handler;
+    trial->asks_until_ms = asks ? self->now_ms + draw_ms(self, ASK_MS) : 0;
+    wake_at(self, trial->asks_until_ms);
 }
 
 static void trial_begin(struct group *self, const struct group_page *page)
 {
     struct group_suspects *suspects = &self->suspects;
     struct group_member *member = page->member;
-    bool is_alone = ranges_count(member->held) == 0;
-    if (is_alone) {
-        suspects_end_wait(self);
-        go_first(self);
-    }
-    if (needs_turn(member)) {
-        INVARIANT(suspects->trier == NULL && suspects->kept == NULL);
+    struct group_trial trial = {.first = page->first,
+                                .until_ms =
+                                    self->now_ms + draw_ms(self, self->state.limits.isolate_ms),
+                                .has_asked = !member->tells_busy,
+                                .is_alone = is_empty(member) && member->suspicion.doublings == 0 &&
+                                            (suspects->trier == NULL || !needs_turn(member))};
+    if (trial.is_alone && needs_turn(member)) {
+        if (suspects->first_until_ms == 0 || has_passed(self, suspects->first_until_ms)) {
+            suspects->first_until_ms = trial.until_ms;
+            suspects->others_until_ms = 0; /* their time begins with their next delivery */
+        }
+        trial.until_ms = suspects->first_until_ms;
         suspects->trier = member;
     }
-    member->suspicion.trial = (struct group_trial){
-        .first = page->first,
-        .since_ms = self->now_ms,
-        .until_ms = is_alone ? self->now_ms + alone_ms(self, page) : wait_end_ms(self),
-        .is_alone = is_alone};
-    if (suspects->single_until_ms == 0) {
-        suspects->single_until_ms = self->now_ms + SINGLE_MS;
+    suspects->pause = (struct group_pause){0};
+    if (member->suspicion.is_among_others) {
+        losses_spread_starts(self, page->first);
     }
+    member->suspicion.trial = trial;
+    wake_at(self, trial.until_ms);
 }
 
 void suspects_delivered(struct group *self, const struct group_page *page, uint64_t last)
 {
-    struct group_suspicion *suspicion = &page->member->suspicion;
+    struct group_trial *trial = &page->member->suspicion.trial;
     lineup_remove(self, page->first, last);
-    if (page->is_trial) {
-        if (suspicion->trial.first == 0) { /* otherwise it is a further part of the page */
+    if (page->rank == RANK_SUSPECT) {
+        if (trial->first == 0) {
             trial_begin(self, page);
         }
-        suspicion->trial.last = last;
-    } else if (is_step(page)) {
-        suspicion->is_stepping = true;
-    } else if (page->rank >= RANK_SUSPECT && suspicion->is_collecting) {
-        suspicion->watched_until_ms = wait_end_ms(self);
+        trial->first = min_u64(trial->first, page->first);
+        trial->last = max_u64(trial->last, last);
+        trial->count += range_length(page->first, last);
     } else if (others_go_first(self) && self->suspects.others_until_ms == 0) {
-        self->suspects.others_until_ms = wait_end_ms(self);
+        self->suspects.others_until_ms = self->now_ms + self->state.limits.isolate_ms;
     }
-    suspects_let_go(self, page->member, page->first, last); /* of an earlier delivery */
+    suspects_let_go(page->member, page->first, last); /* of an earlier delivery */
 }
 
 /* --- the end of a trial --- */
 
-static void turn_end(struct group *self, struct group_member *member)
+static void trial_end(struct group *self, struct group_member *member)
 {
-    member->suspicion.trial.until_ms = 0;
-    member->suspicion.trial.is_alone = false;
+    struct group_suspicion *suspicion = &member->suspicion;
+    suspicion->doublings += suspicion->trial.has_asked && suspicion->doublings < DOUBLINGS_MAX;
+    suspicion->trial = (struct group_trial){0};
     if (self->suspects.trier == member) {
         self->suspects.trier = NULL;
     }
 }
 
-static void trial_end(struct group *self, struct group_member *member)
-{
-    turn_end(self, member);
-    member->suspicion.trial = (struct group_trial){0};
-    watch_asking(self, member);
-}
-
-void suspects_let_go(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
+void suspects_let_go(struct group_member *member, uint64_t first, uint64_t last)
 {
     if (member->suspicion.begun != NULL) {
         ranges_clear_range(member->suspicion.begun, first, last);
     }
-    watch_asking(self, member);
 }
 
 void suspects_member_changed(struct group *self, struct group_member *member)
 {
-    struct group_suspects *suspects = &self->suspects;
     struct group_suspicion *suspicion = &member->suspicion;
     if (suspicion->trial.first != 0 && !has_any(member->held, &suspicion->trial)) {
-        if (takes_pages(member) && has_passed(self, suspects->single_until_ms)) {
-            suspects->page_max = min_u64(suspects->page_max * 2, PAGE_MAX);
-        }
-        suspicion->has_tried |= suspicion->begun != NULL;
         trial_end(self, member);
     }
-    if (ranges_count(member->held) == 0) {
+    if (is_empty(member)) {
         ranges_destroy(&suspicion->begun);
-        suspicion->asks_until_ms = 0;
-        suspicion->is_collecting &= !suspicion->has_handlers;
-        suspicion->is_stepping = false;
         suspicion->had_others = false;
     }
-}
-
-/* The turn of a member that asks lasts until it is known whether it collects a batch. */
-static void member_tick(struct group *self, struct group_member *member)
-{
-    struct group_suspicion *suspicion = &member->suspicion;
-    bool asks = suspicion->asks_until_ms != 0;
-    uint64_t at_ms = asks ? suspicion->asks_until_ms : suspicion->trial.until_ms;
-    if (!has_passed(self, at_ms)) {
-        wake_at(self, at_ms);
-        return;
-    }
-    if (asks) {
-        suspicion->watched_until_ms = wait_end_ms(self);
-        suspicion->is_collecting = true;
-        suspicion->skips_steps |= suspicion->is_stepping;
-        suspicion->is_stepping = false;
-        trial_end(self, member);
-    } else {
-        turn_end(self, member);
-    }
-    group_member_changed(self, member);
 }
 
 void suspects_tick(struct group *self)
@@ -448,14 +330,15 @@ void suspects_tick(struct group *self)
     if (!has_passed(self, suspects->wake_ms)) {
         return;
     }
-    suspects->wake_ms = 0;
-    if (has_passed(self, suspects->waits_until_ms)) {
-        keep_nobody(self);
-    } else {
-        wake_at(self, suspects->waits_until_ms);
-    }
+    suspects->wake_ms = self->now_ms < suspects->pause.until_ms ? suspects->pause.until_ms : 0;
     MEMBER_EACH (self, member) {
-        member_tick(self, member);
+        const struct group_trial *trial = &member->suspicion.trial;
+        if (has_passed(self, trial->until_ms) || has_passed(self, trial->asks_until_ms)) {
+            trial_end(self, member);
+            group_member_changed(self, member);
+        }
+        wake_at(self, trial->until_ms);
+        wake_at(self, trial->asks_until_ms);
     }
 }
 
@@ -469,14 +352,13 @@ bool suspects_invariant(const struct group *self)
     const struct group_suspects *suspects = &self->suspects;
     MEMBER_EACH (self, member) {
         const struct group_trial *trial = &member->suspicion.trial;
-        bool has_turn = suspects->trier == member;
-        if ((trial->is_alone && member->tells_busy && !has_turn) ||
-            ((trial->is_alone || has_turn) && (trial->until_ms == 0 || suspects->wake_ms == 0))) {
+        bool has_end = suspects->wake_ms != 0 && suspects->wake_ms <= trial->until_ms;
+        if ((trial->first != 0 && !has_end) ||
+            (member->tells_busy && trial->is_alone != (suspects->trier == member))) {
             return false;
         }
     }
-    return suspects->kept == NULL || (suspects->trier == NULL && suspects->wake_ms != 0 &&
-                                      suspects->wake_ms <= suspects->waits_until_ms);
+    return true;
 }
 
 /* --- what programs say --- */
@@ -484,19 +366,19 @@ bool suspects_invariant(const struct group *self)
 void group_set_in_handler(struct group *self, struct group_member *member, bool is_in_handler)
 {
     member->suspicion.is_in_handler = is_in_handler;
-    member->suspicion.has_handlers |= is_in_handler;
     watch_asking(self, member);
 }
 
 void group_set_busy(struct group *self, struct group_member *member, bool is_busy, uint64_t at_work)
 {
     struct group_suspicion *suspicion = &member->suspicion;
-    struct range held;
-    suspicion->is_stepping &= is_busy;
+    struct range found;
     member->is_busy = is_busy;
-    if (is_busy && ranges_find(member->held, at_work, &held)) {
+    if (is_busy && ranges_find(member->held, at_work, &found)) {
         suspicion->begun = suspicion->begun != NULL ? suspicion->begun : ranges_new();
-        ranges_set(suspicion->begun, at_work, at_work, 1);
+        if (!ranges_find(suspicion->begun, at_work, &found)) {
+            ranges_set(suspicion->begun, at_work, at_work, max_u64(self->now_ms, 1));
+        }
     }
     if (is_busy && at_work == 0) {
         (void) group_put_back(self, member); /* does nothing unless it is the active member */

@@ -3,28 +3,23 @@
  * memory.
  *
  * 1. A message that is at work in repeated crashes becomes a suspect, and only suspects fail.
- * 2. One member at a time has the *turn*: it gets a suspect, and nothing else for isolate_ms. If no
- *    member is empty, one is kept free for at most so long; then the suspect comes with company.
- * 3. A suspect that is lost alone has failed. One that is lost with company has not, but next time
- *    it stays alone for twice as long as it has lasted.
- * 4. Other messages pass suspects, except in strict order. So that this also holds with one member,
- *    the two kinds go first in alternation, each for isolate_ms.
- * 5. A member that has begun a suspect, and asks for more for isolate_ms while no handler runs,
- *    collects a batch. It gets more suspects, and all that it has begun fail together.
+ * 2. A member tries one suspect at a time, each for at most isolate_ms, and at most one member gets
+ *    nothing else meanwhile.
+ * 3. A crash counts for a suspect that was alone in its process.
+ * 4. Beside other work, it counts for the one suspect that has crashed three times equally long
+ *    after its start. Suspects start at random times, so bystanders do not.
+ * 5. After ten crashes that neither rule explains, each further one counts.
  *
- * losses.c gives the ranks, lineup.c sorts the suspects, and suspects.c delivers them. The
- * libraries keep a suspect apart from the other consumers of its process.
+ * losses.c applies rules 1 and 3 to 5, suspects.c applies rule 2, and lineup.c sorts the suspects.
+ * The libraries only report what their programs do. They never hold a message back.
  *
- *          held           begun with others         begun           tried singly
- *   CLEAR ──────► LOST ─────────────────► BEGUN ─────────► SUSPECT ────────────► PRIME
- *                   │                                       ▲   │  in a batch
- *                   └────────────── begun alone ────────────┘   └──────────────► BATCH
+ *          held           begun with others         begun
+ *   CLEAR ──────► LOST ─────────────────► BEGUN ─────────► SUSPECT
+ *                   └────────────── begun alone ────────────┘
  *
  * A member without an identity does not name all that it begins. So all that it loses twice is a
- * suspect, and what it loses alone has failed at once. It names what comes singly, so its batch is
- * filled step by step. A member that names nothing, such as a lease, needs no turn when it is
- * empty. Several leases may belong to one process, so their messages get their last attempts one
- * after another.
+ * suspect, and what it loses alone has failed at once. Several leases may belong to one process, so
+ * their messages get their last attempts one after another.
  *
  * Some rules of rules.h decide without suspects. */
 #ifndef LOGD_GROUP_SUSPECTS_H
@@ -42,34 +37,29 @@ enum suspect_rank {
     RANK_CLEAR,
     RANK_LOST, /* from here on, libraries announce it */
     RANK_BEGUN,
-    RANK_SUSPECT, /* they come one at a time; if that takes long, each page is twice as large */
-    RANK_PRIME,   /* it was lost as the only suspect, and waits for an empty member */
-    RANK_BATCH,   /* it has failed in a batch: waiting for it again would be of no use */
+    RANK_SUSPECT,
 };
 
-/* The suspects that a member has got in its turn. All zero once it holds none of them. */
+/* The suspect that a member tries, or several for a batch. It gets no other one until the trial
+ * ends: when it holds nothing of [first, last], or the time is over. All zero without a trial. */
 struct group_trial {
     uint64_t first;
     uint64_t last;
-    uint64_t since_ms;
-    uint64_t until_ms; /* the end of its turn; 0: that is over */
-    bool is_alone;     /* it gets nothing else in its turn */
+    uint64_t count;
+    uint64_t until_ms;
+    uint64_t asks_until_ms; /* it ends then, as the program waits for a batch; 0: it does not */
+    bool has_asked;         /* the program has asked for more, and runs no handler */
+    bool is_alone;          /* the member gets nothing else */
 };
 
 /* Part of struct group_member. */
 struct group_suspicion {
-    struct ranges *begun; /* held messages that its program has announced; NULL: none */
+    struct ranges *begun; /* held messages that its program has announced, and when; NULL: none */
     struct group_trial trial;
-    uint64_t asks_until_ms;    /* if it asks until then, it collects a batch; 0: it does not ask */
-    uint64_t watched_until_ms; /* it fills a batch with suspects, and announces all until then */
-    bool is_in_handler;        /* Extend.in_handler */
-    bool has_handlers;         /* it has said so once */
-    bool has_tried;            /* it has ended a trial, so `has_handlers` is known */
-    bool is_collecting; /* it has waited long enough, and gets suspects like other messages */
-    bool is_stepping;   /* it has one more suspect for its batch, and gets the next when it asks */
-    bool skips_steps;   /* it has not asked in time, so it gets whole pages */
-    bool had_others;    /* it has lost some of its messages: the last one was not held alone */
-    bool has_returned;  /* its program lives, and is another member by now */
+    unsigned doublings;   /* of the suspects in a trial, as its program collects batches */
+    bool is_in_handler;   /* Extend.in_handler */
+    bool had_others;      /* it has lost some of its messages: the last one was not held alone */
+    bool has_returned;    /* its program lives, and is another member by now */
     bool is_among_others; /* Extend.among_others; the caller sets this */
 };
 
@@ -78,22 +68,24 @@ struct group_suspicion {
 struct group_suspects {
     struct ranges *ranks; /* of unsettled messages that were lost; NULL: there are none */
     /* These are only valid with `ranks`: */
-    struct ranges *lasted; /* the longest trial of a message that has ended with a loss, in ms */
-    struct ranges *line;   /* has all suspects that are ready; values as in `ready` */
+    struct ranges *histories; /* of messages that were at work in a crash; see losses.c */
+    struct ranges *line;      /* has all suspects that are ready; values as in `ready` */
     struct group_dues line_dues;
     struct list losses; /* those that can be undone, oldest first */
     size_t loss_count;
 
-    struct group_member *trier; /* it has the turn */
-    struct group_member *kept;  /* it is kept free; never together with `trier` */
-    uint64_t waits_until_ms;    /* for an empty member; 0: no suspect has had to wait */
-    unsigned waits_in_vain;
-    uint64_t first_until_ms;  /* suspects go first until then; 0: that time has not begun */
-    uint64_t others_until_ms; /* the same for the other messages, afterwards */
-    uint64_t page_max;
-    uint64_t single_until_ms; /* pages do not grow before this; 0: none came since the last loss */
-    uint64_t wake_ms;         /* no turn or wait ends earlier; 0: there is none */
-    uint64_t last_tries_ms;   /* until then, last attempts of leases are planned */
+    /* After a loss, the next suspect waits for a random time, from when a member could take it. */
+    struct group_pause {
+        uint64_t length_ms; /* 0: it has begun, or there is none */
+        uint64_t until_ms;
+        bool ends_early; /* as soon as a member is empty */
+    } pause;
+    /* So that a lone member gets on with both, suspects and other messages go first in turns. */
+    uint64_t first_until_ms;    /* of suspects; 0: that time has not begun */
+    uint64_t others_until_ms;   /* of the others, afterwards */
+    struct group_member *trier; /* it is alone with a suspect. Empty leases may be so, too */
+    uint64_t wake_ms;           /* no trial or pause ends earlier; 0: there is none */
+    uint64_t last_tries_ms;     /* until then, last attempts of leases are planned */
 };
 
 /* --- for the daemon --- */
@@ -102,7 +94,7 @@ struct group_suspects {
  * crashed, and that loss is undone. */
 void group_identify(struct group *self, struct group_member *member, uint64_t identity);
 /* The values of Deliver.announce and Deliver.isolate_ms. */
-bool group_page_is_watched(const struct group *self, const struct group_page *page);
+bool group_page_is_watched(const struct group_page *page);
 uint32_t group_page_isolate_ms(const struct group *self, const struct group_page *page);
 /* The member's program asks for no messages (`is_busy`), or does so again. `at_work`: a message
  * that it works on; 0: none. */
@@ -124,15 +116,11 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
 void suspects_expire(struct group *self, struct group_member *member, uint64_t first,
                      uint64_t last);
 bool suspects_are_isolated(const struct group *self);
-/* Do a few more crashes make such a message a dead letter? Then it is the first in line. */
-bool suspects_is_urgent(const struct group *self, enum suspect_rank rank);
-/* Who gets this first run of the line now? If nobody (NULL), a member may be kept free from now on.
+/* Was the last failure of this message counted for a crash beside other work? */
+bool suspects_is_unproven(const struct group *self, uint64_t offset);
+/* Who gets this first run of the line now? NULL: nobody.
  * `has_others`: other messages could be delivered instead. */
 struct group_member *suspects_choose(struct group *self, struct range run, bool has_others);
-/* No suspect waits for an empty member any more. */
-void suspects_end_wait(struct group *self);
-/* Must the member go without messages for the sake of a suspect? */
-bool suspects_hold_up(const struct group *self, const struct group_member *member);
 /* Apply the rules to a page of ready messages: they may lower `last` and *count. */
 void suspects_plan(const struct group *self, struct group_page *page, uint64_t *count);
 /* A page, or a part of it up to `last`, was delivered. */
@@ -140,12 +128,14 @@ void suspects_delivered(struct group *self, const struct group_page *page, uint6
 /* Call it when the member may hold less than before. */
 void suspects_member_changed(struct group *self, struct group_member *member);
 /* The member no longer holds [first, last]. */
-void suspects_let_go(struct group *self, struct group_member *member, uint64_t first,
-                     uint64_t last);
+void suspects_let_go(struct group_member *member, uint64_t first, uint64_t last);
 /* In losses.c: take back what the member holds of [first, last], and decide what has failed.
  * `is_gone`: the member was lost; otherwise its time is over. */
 void losses_judge(struct group *self, struct group_member *member, uint64_t first, uint64_t last,
                   bool is_gone);
+/* In losses.c: a member among others gets this suspect. If it has crashed equally soon before, keep
+ * the next one from starting at the same time. */
+void losses_spread_starts(struct group *self, uint64_t offset);
 void suspects_tick(struct group *self);
 /* When to call suspects_tick again; UINT64_MAX: never. */
 uint64_t suspects_next_ms(const struct group *self);

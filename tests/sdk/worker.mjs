@@ -1,6 +1,6 @@
 // The JavaScript workers of worker_storm.py, which explains the jobs and the environment.
 //
-//     node worker.mjs PACKAGE run|loop
+//     node worker.mjs PACKAGE run|loop|pair
 import { work } from "./worker_job.mjs";
 
 const [file, shape] = process.argv.slice(2);
@@ -12,6 +12,10 @@ try {
   if (shape === "run") {
     const consumer = await client.stream(STREAM).consume({ group: "workers" });
     await consumer.run((job) => work(job.offset), { concurrency: Number(PLACES), timeoutMs });
+  } else if (shape === "pair") {
+    const stream = client.stream(STREAM), options = { concurrency: Number(PLACES) };
+    const both = await Promise.all(["mails", "reports"].map((group) => stream.consume({ group })));
+    await Promise.all(both.map((consumer) => consumer.run((job) => work(job.offset), options)));
   } else {
     const options = { group: "workers", maxWorkMs: timeoutMs };
     const consumer = await client.stream(STREAM).consume(options);

@@ -1,6 +1,6 @@
 """worker: the Python workers of worker_storm.py, which explains the jobs and the environment.
 
-    worker.py threads|asyncio|loop
+    worker.py threads|asyncio|loop|pair
 """
 
 import asyncio
@@ -8,6 +8,7 @@ import os
 import signal
 import socket
 import sys
+import threading
 from contextlib import closing
 
 import railgun
@@ -47,6 +48,14 @@ def run_threads() -> None:
         client.stream(STREAM).consume("workers").run(work, concurrency=PLACES, timeout=LIMIT)
 
 
+def run_pair() -> None:
+    """Serve two groups until the process is killed."""
+    stream = railgun.connect(SERVER).stream(STREAM)
+    mails, reports = stream.consume("mails"), stream.consume("reports")
+    threading.Thread(target=reports.run, args=(work, PLACES)).start()
+    mails.run(work, PLACES)
+
+
 def loop() -> None:
     """Work until SIGTERM, or until a job fails."""
     with railgun.connect(SERVER) as client:
@@ -61,5 +70,7 @@ if sys.argv[1] == "asyncio":
     asyncio.run(run_tasks())
 elif sys.argv[1] == "threads":
     run_threads()
+elif sys.argv[1] == "pair":
+    run_pair()
 else:
     loop()

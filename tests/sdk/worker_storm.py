@@ -7,10 +7,11 @@
 2. No good job runs twice, unless its worker has crashed or has a short time limit.
 3. Each bad job becomes a dead letter, once.
 4. No place stays idle while a good job waits.
+5. A suspect holds up no job of another group, and none while another worker is idle.
 
 Each round has a queue and a team of workers. In the first, all shapes share a group. Then they
-share a keyed one, and then each shape has a round of its own. With several rounds, workers are also
-killed and stopped at random.
+share a keyed one. In the next two, each process serves two groups, and then each shape has a round
+of its own. With several rounds, workers are also killed and stopped at random.
 
 A worker's environment has RAILGUN_SERVER, STREAM, its PLACES, and its time LIMIT in seconds. A job
 connects to PORT, sends "WORKER OFFSET", and waits for the answer. So the storm knows what runs, and
@@ -232,6 +233,7 @@ class Round:
     ) -> None:
         self.team, self.nodes, self.dice = team, nodes, dice
         self.stream = client.stream(team.stream)
+        self.groups = ["workers"]
         self.dead_letters = client.stream(f"{team.stream}-dead")
 
     def publish(self, jobs: list[str]) -> None:
@@ -379,9 +381,66 @@ class Round:
             self.team.call(node.result)
         self.check()
 
+    def serve_two_groups(self, shape: Shape) -> None:
+        """A report never ends beside mails. With `--isolate 1h`, a job that waits for it fails."""
+        team, name = self.team, self.team.stream
+        self.nodes[0].adminctl("stream", "ensure", name)
+        self.groups = ["mails", "reports"]
+        for group in self.groups:
+            rules = f"--filter {group} --isolate 1h --dlq {name}-dead --dlq-max-failed {MAX_FAILED}"
+            self.nodes[0].adminctl("group", "ensure", name, group, *rules.split())
+
+        def publish(group: str, jobs: list[str]) -> None:
+            team.jobs += jobs
+            batch = [railgun.NewRecord(job, key=group) for job in jobs]
+            team.call(lambda: self.stream.publish_batch(batch))
+
+        def finish(what: str) -> None:
+            short = {offset for offset, job in enumerate(team.jobs, 1) if job == "short"}
+            team.until(what, lambda: short <= {run.offset for run in team.runs if run.is_done})
+
+        def await_report() -> Worker:
+            def find() -> list[Run]:
+                return [r for r in team.at_work() if r.kind == "long" and not r.worker.is_hit]
+
+            team.until("the report runs", find)
+            return find()[0].worker
+
+        def dead() -> list[str]:
+            team.pause(0.2)
+            return [letter.text for letter in team.call(lambda: list(self.dead_letters.read()))]
+
+        team.hire(shape, 3, LONG_LIMIT)
+        publish("reports", ["long"])
+        for _ in range(2):
+            await_report().hit(signal.SIGKILL)
+        await_report()
+        assert team.call(lambda: self.nodes[0].ask("group", "info", name, "reports"))["suspects"]
+        publish("mails", ["short"] * 20)
+        finish("mails pass the suspect of another group")
+        publish("mails", ["crash"] + ["short"] * 20)
+        crashes = 0
+
+        def count_crashes() -> int:
+            return sum(run.kind == "crash" for run in team.runs)
+
+        while not dead():
+            team.until("the next crash", lambda: dead() or count_crashes() > crashes)  # noqa: B023
+            crashes = count_crashes()
+            assert crashes <= MAX_FAILED + 20, f"the poison mail has crashed {crashes} workers"
+        finish("mails pass the poison mail")
+        await_report()
+        team.hire(shape, 3, LONG_LIMIT)
+        publish("reports", ["short"] * 5)
+        finish("an idle worker takes what waits behind the suspect")
+        assert dead() == ["crash"]
+
     def play(self, mode: str, shapes: list[Shape], is_long: bool) -> None:
         """Create the queue, and play all that its workers can take part in."""
         name, node = self.team.stream, self.nodes[0]
+        if mode == "two groups":
+            self.serve_two_groups(shapes[0])
+            return
         if NATS in shapes:
             where = {"RAILGUN_SERVER": node.nats_address, "STREAM": name}
             subprocess.run([*NATS.command, "create"], check=True, env=os.environ | where)
@@ -415,7 +474,8 @@ class Round:
             code = worker.process.poll()
             print(f"{worker.shape.name}, {worker.places} places, exit code {code}: {jobs}")
         for verb in "info", "pending":
-            print(self.nodes[0].adminctl("group", verb, team.stream, "workers"))
+            for group in self.groups:
+                print(self.nodes[0].adminctl("group", verb, team.stream, group))
 
 
 def restart(node: Node, after: float = 0) -> None:
@@ -443,13 +503,19 @@ def teams(dice: random.Random, is_long: bool) -> list[tuple[str, list[Shape]]]:
         Shape("python-asyncio", [*python, "asyncio"], cancels=True),
         Shape("python-loop", [*python, "loop"], is_loop=True),
     ]
+    pairs = [Shape("python-pair", [*python, "pair"])]
     package = BUILD / "sdk/node_modules/railgun/dist/node.js"
     if is_installed("javascript", package):
         node = ["node", f"{HERE}/worker.mjs", str(package)]
         shapes += [Shape("js-run", [*node, "run"]), Shape("js-loop", [*node, "loop"], is_loop=True)]
+        pairs.append(Shape("js-pair", [*node, "pair"]))
     alone = shapes + [NATS] * (is_long and is_installed("nats_js", GATEWAYS / "node_modules"))
     dice.shuffle(alone)
-    return [("shared", shapes), ("keyed", shapes)] + [("shared", [shape] * 2) for shape in alone]
+    return (
+        [("shared", shapes), ("keyed", shapes)]
+        + [("two groups", [shape] * 2) for shape in pairs]
+        + [("shared", [shape] * 2) for shape in alone]
+    )
 
 
 def main(rounds: int = 1) -> None:

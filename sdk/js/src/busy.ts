@@ -2,34 +2,29 @@
 // crash: see logd/group/suspects.h.
 import type * as wire from "./generated/wire.js";
 import { type Message, rangesOf } from "./message.js";
-import { Turn, type Worker } from "./turn.js";
 
-interface Owner extends Omit<Worker, "displaced"> {
+interface Owner {
+  /** Each message goes to a handler of `run`, so the program never collects a batch. */
+  hasHandlers(): boolean;
   /** Sends earlier acknowledgements first: the next message may wait for them. */
   send(extend: wire.Extend): void;
-  written(): Promise<void> | undefined;
 }
 
+/** Those of all consumers of this process. */
+const all = new Set<Busy>();
+
 export class Busy {
-  readonly turn: Turn;
   /** What the server knows. */
   #told = { busy: false, inHandler: false };
-  /** Messages that must be announced, with their `isolateMs`. */
-  #watched: WeakMap<Message, number> | undefined;
+  /** Messages that must be announced. */
+  #watched: WeakSet<Message> | undefined;
+  /** There has been another consumer, which may just have failed and closed. */
+  #isAmongOthers = false;
 
-  constructor(private readonly owner: Owner) {
-    this.turn = new Turn({ ...owner, displaced: () => {
-      owner.send({ amongOthers: true });
-      void owner.written();
-    } });
-  }
+  constructor(private readonly owner: Owner) {}
 
-  watch(message: Message, isolateMs: number): void {
-    (this.#watched ??= new WeakMap()).set(message, isolateMs);
-  }
-
-  allows(message: Message): boolean {
-    return this.turn.allows(message, this.#watched?.get(message) ?? 0);
+  watch(message: Message): void {
+    (this.#watched ??= new WeakSet()).add(message);
   }
 
   mustAnnounce(message: Message): boolean {
@@ -40,7 +35,7 @@ export class Busy {
   tell(busy: boolean, atWork?: Message): void {
     this.#told = { busy, inHandler: this.owner.hasHandlers() };
     const ranges = atWork && rangesOf([atWork]);
-    this.owner.send({ ...this.#told, ranges, amongOthers: this.turn.isAmongOthers });
+    this.owner.send({ ...this.#told, ranges, amongOthers: this.#isAmongOthers });
   }
 
   asks(): void {
@@ -49,6 +44,13 @@ export class Busy {
 
   attached(): void {
     this.#told = { busy: false, inHandler: false };
-    this.turn.join();
+    const [oldest] = all.add(this); // only that one can have been alone
+    if (oldest === this) return;
+    if (!oldest.#isAmongOthers) oldest.owner.send({ amongOthers: true });
+    oldest.#isAmongOthers = this.#isAmongOthers = true;
+  }
+
+  leave(): void {
+    all.delete(this);
   }
 }

@@ -54,10 +54,7 @@ export class Consumer extends Channel<Message> {
   /** The calls of `run` that are under way. */
   #runs: Jobs[] = [];
   readonly #busy = new Busy({
-    isAtWork: () => this.hand.held.size > 0,
-    wake: () => this.changed(),
     send: (extend) => this.#extend(extend),
-    written: () => this.link?.written(),
     hasHandlers: () => this.#runs.length > 0,
   });
   #group: string | undefined;
@@ -240,7 +237,6 @@ export class Consumer extends Channel<Message> {
     if (this.hand.holdsBack || this.#committer.holdsBack) return undefined;
     if (this.queued === 0) return void this.#miss();
     const message = this.queue[this.queue.length - this.queued];
-    if (!this.#busy.allows(message)) return undefined;
     this.shift();
     this.hand.held.add(message, this.#takenAt = this.session.clock.now);
     this.#window.taken(message.size);
@@ -346,7 +342,6 @@ export class Consumer extends Channel<Message> {
     this.#standing.beat(waitMs + 2 * (this.link?.hello.heartbeatMs ?? Infinity));
     this.#checkAway();
     super.pump();
-    this.#busy.turn.tick();
     this.#committer.pump();
     if (this.link) this.#checkProgress();
     if (waitMs && this.link) this.#deadlines.extendAfter(waitMs / 4);
@@ -436,7 +431,7 @@ export class Consumer extends Channel<Message> {
       await this.cancel({});
     }
     this.#stopAwaitingEnd?.();
-    this.#busy.turn.leave();
+    this.#busy.leave();
   }
 
   /** The process ends without having closed this consumer. */
@@ -588,7 +583,7 @@ export class Consumer extends Channel<Message> {
         message.attempt = range.attempt ?? 1;
         message.failed = range.failed ?? 0;
       }
-      if (deliver.announce) this.#busy.watch(message, deliver.isolateMs ?? 0);
+      if (deliver.announce) this.#busy.watch(message);
       if (message.offset > highest) highest = message.offset;
       else this.#hasCopies = true;
       this.queue.push(message);

@@ -235,19 +235,28 @@ def restart_until_done(start: Start, code: str, *streams: Stream) -> None:
     pytest.fail("the worker crashes for ever")
 
 
-def test_a_batch_of_a_fixed_size_fails_as_a_whole(node: Node, client: Client, stream: Stream,
-                                                  start: Start) -> None:
+def test_a_batch_worker_loses_only_its_bad_message(client: Client, stream: Stream,
+                                                   start: Start) -> None:
     stream.ensure_group("g", dlq_stream=stream.name + "-dead", dlq_max_failed=2)
-    node.adminctl("group", "set", stream.name, "g", "--isolate", "200ms")
     stream.publish_batch(["a", "b", "c", "d", "bad", "e", "f", "g", "h"])
     restart_until_done(start, """
 consumer = consume()
-while batch := [consumer.receive() for _ in range(3)]:
-    for message in batch: handle(message)
-    for message in batch: consumer.ack_sync(message)  # a lost one would shift the batches
+while True:
+    finish(*filter(None, [consumer.receive(0.1) for _ in range(3)]))
 """, stream)
-    dead = client.stream(stream.name + "-dead").read(follow=True)
-    assert [take(dead).text for _ in range(3)] == ["d", "bad", "e"]
+    dead = client.stream(stream.name + "-dead")
+    assert take(dead.read(follow=True)).text == "bad" and len(list(dead.read())) == 1
+
+
+def test_a_batch_of_suspects_is_filled_without_waiting_for_isolate(stream: Stream,
+                                                                   start: Start) -> None:
+    stream.ensure_group("g", isolate=3600)
+    stream.publish_batch(["bad"] * 6)
+    code = "consumer = consume()\nfinish(*[consumer.receive() for _ in range(6)])"
+    for _ in range(4):
+        assert start(WORKER.format(failure="os._exit(1)") + code).process.wait(WAIT) == 1
+    with stream.consume("g") as consumer:
+        assert [take(consumer).failed for _ in range(6)] == [0] * 6
 
 
 @pytest.mark.parametrize("shape", ["""

@@ -85,7 +85,7 @@ static void crash_until_done(bool is_pushed, unsigned others)
     bool is_done = false;
     bool has_shown_suspects = false;
     for (unsigned starts = 0; !is_done; starts++) {
-        ck_assert_uint_lt(starts, 12);
+        ck_assert_uint_lt(starts, others == 0 ? 12 : 20);
         pid_t worker = fork();
         if (worker == 0) {
             work(node, is_pushed, others);

@@ -1,5 +1,7 @@
-/* A model of workers that crash on bad jobs, and restart, runs against the real group: every good
- * job must be done, and exactly the bad ones must fail. A failure prints the seed. */
+/* A model of workers that crash on bad jobs, and restart, runs against real groups. A process may
+ * serve several groups. Every bad job must become a dead letter after a bounded number of crashes,
+ * and no suspect may hold up another job for longer than isolate_ms, or beside an idle worker. A
+ * failure prints the seed. */
 #include <string.h>
 
 #include "common/base/minmax.h"
@@ -7,7 +9,8 @@
 #include "logd/group/keys.h"
 #include "tests/unit/logd/group/queue.h"
 
-enum { JOBS = 48, KEYS = 20, MEMBERS = 4, STEPS_MAX = 200000, LONG_MS = 3 * ISOLATE_MS };
+enum { JOBS = 48, KEYS = 20, MEMBERS = 4, GROUPS = 3, STEPS_MAX = 400000 };
+enum { LONG_MS = 3 * ISOLATE_MS, CRASHES_TO_FIND = 20 };
 
 #define HOLDS(condition, what)                                                                     \
     do {                                                                                           \
@@ -30,7 +33,10 @@ struct worker {
     size_t unsent_count;
 };
 
+/* One group with its workers. The members of all groups with the same index share a process. */
 struct world {
+    struct world *all;
+    size_t groups;
     uint64_t seed;
     struct prng prng;
     struct group *group;
@@ -44,19 +50,18 @@ struct world {
     bool tells_busy;
     bool has_identity;
     bool has_handlers;
-    bool stays_busy; /* its other threads wait for a suspect, as in version 0.4.0 */
-    bool is_batch;   /* it begins when it has `threads` jobs, or has waited for LONG_MS */
-    bool is_lease;   /* it takes one job at a time, and its crash is the end of that lease */
-    uint64_t step_ms;
+    bool is_batch;       /* it begins when it has `threads` jobs, or has waited for LONG_MS */
+    bool is_lease;       /* it takes one job at a time, and its crash is the end of that lease */
+    uint64_t longest_ms; /* of a job */
+    bool varies;         /* a bad job crashes after another time in each attempt */
     uint64_t pause_ms;   /* between two publishes */
     uint64_t held_up_ms; /* so long, a job has waited beside a free place without a crash */
     struct spec spec;
-    bool is_watched[JOBS + 1]; /* these two: as its last Deliver has said */
-    bool is_suspect[JOBS + 1];
+    bool is_watched[JOBS + 1]; /* as its last Deliver has said */
     bool is_bad[JOBS + 1];
     bool is_done[JOBS + 1];
     uint64_t takes_ms[JOBS + 1];
-    unsigned crashes;
+    unsigned crashes_of[JOBS + 1]; /* that the job has caused */
     struct worker workers[MEMBERS];
 };
 
@@ -89,18 +94,17 @@ static void deliver_all(struct world *self)
             }
             part.first = page.is_again ? run.first : part.first;
             worker->queue[worker->queued++] = part.first;
-            self->is_watched[part.first] = group_page_is_watched(self->group, &page);
-            self->is_suspect[part.first] = group_page_isolate_ms(self->group, &page) != 0;
-            self->held_up_ms = self->is_suspect[part.first] ? self->held_up_ms : 0;
+            self->is_watched[part.first] = group_page_is_watched(&page);
+            self->held_up_ms =
+                group_page_isolate_ms(self->group, &page) != 0 ? self->held_up_ms : 0;
             (void) group_delivered(self->group, &part, 1, 1);
         }
     }
 }
 
-static void crash(struct world *self, size_t index)
+static void lose_process(struct world *self, size_t index)
 {
     size_t first = index - index % self->members_of_process;
-    self->crashes++;
     self->held_up_ms = 0;
     for (size_t i = first; i < first + self->members_of_process && i < self->members; i++) {
         struct worker *worker = &self->workers[i];
@@ -114,6 +118,16 @@ static void crash(struct world *self, size_t index)
     }
 }
 
+static void crash(struct world *self, size_t index, uint64_t job)
+{
+    uint32_t max_failed = self->spec.max_failed;
+    HOLDS(max_failed == 0 || ++self->crashes_of[job] <= max_failed + CRASHES_TO_FIND,
+          "the search takes too many crashes");
+    for (size_t i = 0; i < self->groups; i++) {
+        lose_process(&self->all[i], index);
+    }
+}
+
 static void acks_send(struct world *self, struct worker *worker)
 {
     for (size_t i = 0; i < worker->unsent_count; i++) {
@@ -123,43 +137,15 @@ static void acks_send(struct world *self, struct worker *worker)
     worker->unsent_count = 0;
 }
 
-/* The two members of a process take turns if one has a suspect. */
-static bool has_turn(struct world *self, const struct worker *worker)
-{
-    struct worker *other = &self->workers[(worker - self->workers) ^ 1];
-    if (self->members_of_process == 1) {
-        return true;
-    }
-    acks_send(self, other);
-    if (self->is_suspect[worker->queue[0]]) {
-        return other->at_work == 0;
-    }
-    bool is_free = other->queued == 0 || !self->is_suspect[other->queue[0]];
-    for (size_t i = 0; i < other->at_work; i++) {
-        is_free = is_free && !self->is_suspect[other->begun[i]];
-    }
-    return is_free;
-}
-
-static size_t count_suspects(const struct world *self, const uint64_t *jobs, size_t count)
-{
-    size_t suspects = 0;
-    for (size_t i = 0; i < count; i++) {
-        suspects += self->is_suspect[jobs[i]];
-    }
-    return suspects;
-}
-
 /* The program asks for a message, as the libraries do it. */
 static bool take(struct world *self, struct worker *worker)
 {
-    if (worker->is_busy &&
-        !(self->stays_busy && count_suspects(self, worker->begun, worker->at_work) != 0)) {
+    if (worker->is_busy) {
         acks_send(self, worker);
         worker->is_busy = false;
         group_set_busy(self->group, &worker->member, false, 0);
     }
-    if (worker->queued == 0 || !has_turn(self, worker)) {
+    if (worker->queued == 0) {
         return false;
     }
     uint64_t job = worker->queue[0];
@@ -173,11 +159,20 @@ static bool take(struct world *self, struct worker *worker)
         group_set_in_handler(self->group, &worker->member, self->has_handlers);
     }
     worker->begun[worker->at_work] = job;
-    worker->ends_ms[worker->at_work++] = self->now_ms + self->takes_ms[job];
+    uint64_t takes_ms = self->takes_ms[job];
+    worker->ends_ms[worker->at_work++] =
+        self->now_ms + (self->varies && self->is_bad[job] ? below(self, takes_ms + 1) : takes_ms);
     for (size_t i = 0; self->is_batch && i < worker->at_work; i++) {
         worker->ends_ms[i] = self->now_ms + (worker->at_work < self->threads ? LONG_MS : 100);
     }
     return true;
+}
+
+/* Can each suspect be tried alone? Otherwise the blame rests on timing, and may be wrong. */
+static bool is_provable(const struct world *self)
+{
+    return self->groups == 1 && self->members_of_process == 1 && !self->is_batch &&
+           (self->threads == 1 || self->is_lease || self->longest_ms < 250);
 }
 
 static void work(struct world *self, size_t index)
@@ -188,11 +183,11 @@ static void work(struct world *self, size_t index)
         for (size_t i = worker->at_work; i-- > 0;) {
             uint64_t job = worker->begun[i];
             if (worker->ends_ms[i] <= self->now_ms && self->is_bad[job]) {
-                crash(self, index);
+                crash(self, index, job);
                 return;
             }
             if (worker->ends_ms[i] <= self->now_ms) {
-                HOLDS(self->is_batch || tries_of(self->group, job).failed == 0,
+                HOLDS(!is_provable(self) || tries_of(self->group, job).failed == 0,
                       "a good job has failed");
                 self->is_done[job] = true;
                 worker->unsent[worker->unsent_count++] = job;
@@ -220,29 +215,26 @@ static void check_places(struct world *self)
 {
     size_t asking = 0;
     for (const struct worker *each = self->workers; each < self->workers + MEMBERS; each++) {
-        size_t suspects = count_suspects(self, each->queue, each->queued) +
-                          count_suspects(self, each->begun, each->at_work);
-        HOLDS(!self->has_handlers || suspects <= 1, "handlers have two suspects");
         asking += each->is_here && !each->is_busy && each->member.credit_messages != 0;
     }
     if (asking != 0 && self->has_identity && is_job_waiting(self)) {
-        self->held_up_ms += self->step_ms;
-        HOLDS(asking == 1, "suspects hold up two members");
-        HOLDS(self->held_up_ms <= 2 * ISOLATE_MS + LONG_MS, "suspects hold up a job");
+        HOLDS(asking == 1, "suspects hold up a job beside an idle worker");
+        HOLDS(self->held_up_ms <= ISOLATE_MS, "suspects hold up a job for too long");
+        self->held_up_ms += STEP_MS;
     }
 }
 
 static void step(struct world *self)
 {
-    self->now_ms += self->step_ms;
-    group_tick(self->group, self->now_ms, self->now_ms);
     for (size_t i = 0; i < self->members; i++) {
         struct worker *worker = &self->workers[i];
-        if (!worker->is_here && worker->start_ms <= self->now_ms) {
+        if (!worker->is_here && worker->start_ms < self->now_ms) {
             worker->is_here = true;
             group_join(self->group, &worker->member, ++self->joined);
             worker->member.tells_busy = self->tells_busy;
-            group_identify(self->group, &worker->member, self->has_identity ? self->joined : 0);
+            worker->member.suspicion.is_among_others = self->groups * self->members_of_process > 1;
+            group_identify(self->group, &worker->member,
+                           self->has_identity ? 1 + below(self, UINT64_MAX) : 0);
             group_grant(self->group, &worker->member, self->prefetch, 1 << 20);
         }
     }
@@ -261,40 +253,38 @@ static void step(struct world *self)
 static void choose_workers(struct world *self)
 {
     bool is_strict = self->spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
-    self->tells_busy = below(self, 5) != 0;
+    self->tells_busy = self->groups > 1 || below(self, 5) != 0;
     self->is_lease = !self->tells_busy && !is_strict && below(self, 2) == 0;
-    self->has_identity = self->tells_busy && below(self, 4) != 0;
+    self->has_identity = self->groups > 1 || (self->tells_busy && below(self, 4) != 0);
     self->has_handlers = self->has_identity && below(self, 2) == 0;
     self->is_batch = self->tells_busy && !self->has_handlers && !is_strict && below(self, 4) == 0;
-    self->stays_busy =
-        self->has_identity && !self->has_handlers && !self->is_batch && below(self, 2) == 0;
     self->members = 1 + below(self, MEMBERS);
-    self->members_of_process = self->has_identity && !self->is_batch && below(self, 3) == 0 ? 2 : 1;
+    self->members_of_process = self->has_identity && below(self, 4) == 0 ? 2 : 1;
+    self->restart_ms = below(self, 3) * below(self, ISOLATE_MS);
+    if (self != self->all) {
+        self->members = self->all->members;
+        self->members_of_process = self->all->members_of_process;
+        self->restart_ms = self->all->restart_ms;
+    }
     self->threads = is_strict || (!self->is_batch && below(self, 3) == 0) ? 1 : 4;
     self->prefetch = self->is_lease || below(self, 3) == 0 ? 1 : JOBS;
 }
 
-/* Returns how many are bad. Long jobs look like a batch unless the program tells them apart. */
-static unsigned choose_jobs(struct world *self)
+static void choose_jobs(struct world *self)
 {
-    static const uint64_t times_ms[] = {0, 0, 100, 3000, LONG_MS, LONG_MS, LONG_MS};
-    bool may_be_long = self->has_handlers || self->stays_busy || self->is_lease ||
-                       (self->tells_busy && self->threads == 1);
-    uint64_t longest_ms = times_ms[below(self, may_be_long ? 7 : 4)];
-    self->step_ms = longest_ms == LONG_MS || self->is_batch ? 1000 : STEP_MS;
-    self->restart_ms = below(self, 2) * 30 * self->step_ms;
-    self->pause_ms = below(self, 2) * 10 * self->step_ms;
+    static const uint64_t times_ms[] = {0, 0, 100, 3000, 3000, LONG_MS};
+    self->longest_ms = times_ms[below(self, 6)];
+    self->varies = below(self, 4) == 0;
+    self->pause_ms = below(self, 2) * (self->longest_ms / 6 + 500);
     /* Without dead letters, a bad job blocks all that must come after it. */
     bool is_shared = self->spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED;
     self->spec.max_failed =
-        (uint32_t) (is_shared && !self->is_batch ? below(self, 4) : 1 + below(self, 3));
-    unsigned bad = 0;
+        (uint32_t) (is_shared && !self->is_batch && self->groups == 1 ? below(self, 6)
+                                                                      : 1 + below(self, 5));
     for (uint64_t job = 1; job <= JOBS; job++) {
-        self->is_bad[job] = below(self, 16) == 0;
-        self->takes_ms[job] = below(self, longest_ms + 1);
-        bad += self->is_bad[job];
+        self->is_bad[job] = below(self, 16 * self->groups) == 0;
+        self->takes_ms[job] = below(self, self->longest_ms + 1);
     }
-    return bad;
 }
 
 static bool is_over(const struct world *self)
@@ -308,37 +298,135 @@ static bool is_over(const struct world *self)
     return true;
 }
 
-static void world_run(struct world *self, uint64_t seed)
+static void world_begin(struct world *self)
 {
-    *self = (struct world){.seed = seed, .now_ms = 1000};
-    prng_init(&self->prng, seed);
+    prng_init(&self->prng, self->seed * GROUPS + (uint64_t) (self - self->all));
     self->spec.mode = (Railgun__GroupSpec__Mode[]){
         RAILGUN__GROUP_SPEC__MODE__MODE_SHARED, RAILGUN__GROUP_SPEC__MODE__MODE_KEYED,
         RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE}[below(self, 3)];
     choose_workers(self);
-    unsigned bad = choose_jobs(self);
-    uint32_t max_failed = self->spec.max_failed;
+    choose_jobs(self);
     self->group = group_make(self->spec);
-    for (unsigned i = 0; !is_over(self); i++) {
-        HOLDS(i < STEPS_MAX, "it never ends");
-        step(self);
-        HOLDS(suspects_invariant(self->group), "the turn has no end, or two members");
-        HOLDS(max_failed == 0 || self->crashes <= bad * (max_failed + 10),
-              "the search takes too many crashes");
-    }
+}
+
+struct toll {
+    unsigned bad;
+    unsigned good_dead; /* outside batches; the tests allow one for 20 bad jobs */
+};
+
+static void world_end(struct world *self, struct toll *toll)
+{
     for (uint64_t job = 1; job <= JOBS; job++) {
         bool has_died = is_dead(self->group, job);
-        HOLDS(self->is_bad[job] || self->is_batch || !has_died, "a good job is a dead letter");
-        HOLDS(has_died || (self->is_bad[job] ? max_failed == 0 : self->is_done[job]),
+        HOLDS(self->is_bad[job] || !is_provable(self) || !has_died, "a good job is a dead letter");
+        HOLDS(has_died || (self->is_bad[job] ? self->spec.max_failed == 0 : self->is_done[job]),
               "a job is lost");
+        toll->bad += self->is_bad[job];
+        toll->good_dead += !self->is_bad[job] && has_died && !self->is_batch;
     }
     group_end(&self->group);
 }
 
+static void tick_all(struct world *all)
+{
+    for (struct world *self = all; self < all + all->groups; self++) {
+        self->now_ms += STEP_MS;
+        group_tick(self->group, self->now_ms, self->now_ms);
+    }
+}
+
+static void run(uint64_t seed, size_t groups, struct toll *toll)
+{
+    static struct world all[GROUPS];
+    struct world *self;
+    for (self = all; self < all + groups; self++) {
+        *self = (struct world){.all = all, .groups = groups, .seed = seed, .now_ms = 1000};
+        world_begin(self);
+    }
+    for (size_t steps = 0, open = groups; open != 0; steps++) {
+        tick_all(all);
+        for (open = 0, self = all; self < all + groups; self++) {
+            HOLDS(steps < STEPS_MAX, "it never ends");
+            step(self);
+            HOLDS(suspects_invariant(self->group), "a trial has no end, or two members are alone");
+            open += !is_over(self);
+        }
+    }
+    for (self = all; self < all + groups; self++) {
+        world_end(self, toll);
+    }
+}
+
 TEST_WITHIN(every_good_job_is_done_and_only_bad_ones_are_dead_letters, 120)
 {
-    static struct world world;
-    for (uint64_t seed = test_seed(); seed < test_seed() + 300; seed++) {
-        world_run(&world, seed);
+    struct toll toll = {0};
+    for (uint64_t seed = test_seed(); seed < test_seed() + 200; seed++) {
+        run(seed, 1, &toll);
     }
+    ck_assert_uint_le(toll.good_dead, toll.bad / 20);
+}
+
+/* Return whether a report of five minutes survives in a lone process that also serves mails. */
+static bool report_survives(uint64_t seed, bool varies, unsigned outage)
+{
+    static struct world all[2];
+    struct world *self;
+    for (self = all; self < all + 2; self++) {
+        *self = (struct world){.all = all,
+                               .groups = 2,
+                               .seed = seed,
+                               .now_ms = 1000,
+                               .members = 1,
+                               .members_of_process = 1,
+                               .threads = 4,
+                               .prefetch = JOBS,
+                               .restart_ms = 2000,
+                               .tells_busy = true,
+                               .has_identity = true,
+                               .has_handlers = true,
+                               .varies = varies,
+                               .spec.max_failed = 5};
+        prng_init(&self->prng, 2 * seed + (uint64_t) (self - all));
+        self->group = group_make(self->spec);
+    }
+    all[0].takes_ms[1] = 300000;
+    all[1].takes_ms[1] = varies ? 5000 : 0;
+    all[1].is_bad[1] = outage == 0;
+    for (uint64_t lived_ms = 0; !is_over(&all[0]) || !is_over(&all[1]);) {
+        tick_all(all);
+        step(&all[0]);
+        step(&all[1]);
+        lived_ms = all->workers->is_here ? lived_ms + STEP_MS : 0;
+        if (outage != 0 && lived_ms > 1000) {
+            outage--;
+            lose_process(&all[0], 0);
+            lose_process(&all[1], 0);
+        }
+    }
+    bool survives = !is_dead(all[0].group, 1);
+    group_end(&all[0].group);
+    group_end(&all[1].group);
+    return survives;
+}
+
+TEST_WITHIN(a_long_job_survives_the_poison_of_another_group_and_an_outage, 120)
+{
+    unsigned survived[3] = {0};
+    for (uint64_t seed = test_seed(); seed < test_seed() + 50; seed++) {
+        survived[0] += report_survives(seed, false, 0);
+        survived[1] += report_survives(seed, true, 0);
+        survived[2] += report_survives(seed, false, 20);
+    }
+    ck_assert_uint_ge(survived[0], 49);
+    ck_assert_uint_ge(survived[1], 47);
+    ck_assert_uint_ge(survived[2], 38);
+}
+
+TEST_WITHIN(processes_that_serve_several_groups_find_the_bad_jobs_of_each, 120)
+{
+    struct toll toll = {0};
+    for (uint64_t seed = test_seed(); seed < test_seed() + 100; seed++) {
+        run(seed, 2 + seed % (GROUPS - 1), &toll);
+    }
+    ck_assert_uint_le(toll.good_dead, toll.bad / 20);
 }

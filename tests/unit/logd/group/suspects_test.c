@@ -31,26 +31,7 @@ static void crash_with(struct group *group, uint64_t end, uint64_t expected)
     commit(group);
 }
 
-TEST(a_program_that_collects_a_batch_gets_the_other_suspects_after_a_fixed_time)
-{
-    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 1});
-    static struct group_member member;
-    crash_with(group, 11, 10);
-    crash_with(group, 11, 10); /* one loss has changed nothing */
-    for (unsigned i = 0; i < 12; i++) {
-        crash_with(group, 11, 1);
-    }
-    join(group, &member, true);
-    ck_assert_uint_eq(deliver(group, 21), 1);
-    ck_assert(!group_is_standing_still(group, 21));
-    ck_assert_uint_eq(group_next_ms(group), 1000 + ISOLATE_MS);
-    group_tick(group, 1000 + ISOLATE_MS, 1000 + ISOLATE_MS);
-    ck_assert_uint_eq(deliver(group, 21), 1); /* it does not announce this step */
-    group_tick(group, 1000 + 2 * ISOLATE_MS, 1000 + 2 * ISOLATE_MS);
-    ck_assert_uint_eq(deliver(group, 21), 18);
-}
-
-TEST(members_with_an_older_library_get_suspects_in_turn)
+TEST(members_without_an_identity_get_suspects_one_at_a_time)
 {
     struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 1});
     static struct group_member members[2];
@@ -58,7 +39,7 @@ TEST(members_with_an_older_library_get_suspects_in_turn)
     crash_with(group, 11, 10);
     join(group, &members[0], true);
     join(group, &members[1], true);
-    ck_assert_uint_eq(deliver(group, 11), 1);
+    ck_assert_uint_eq(deliver(group, 11), 2);
     report(group, &members[0], GROUP_ACK, 1, 1);
     ck_assert_uint_eq(deliver(group, 11), 1);
 }
@@ -68,7 +49,6 @@ struct life {
     uint64_t identity;
     uint64_t first; /* it begins these messages, and is lost */
     uint64_t last;
-    bool asks_on;
 };
 
 /* Returns whether it had to wait for its messages. */
@@ -93,9 +73,6 @@ static bool live(struct group *group, uint64_t *now_ms, struct life life)
         }
         group_set_busy(group, &member, true, offset);
     }
-    if (life.asks_on) {
-        group_set_busy(group, &member, false, 0);
-    }
     group_leave(group, &member, true);
     commit(group);
     return has_waited;
@@ -108,58 +85,14 @@ static uint32_t failures_of(struct group *group, uint64_t offset)
     return has_tries ? group_tries_unpack(range.value).failed : 0;
 }
 
-TEST(a_batch_that_always_crashes_waits_once_and_fails_as_a_whole)
-{
-    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 9});
-    uint64_t now_ms = 1000;
-    for (uint64_t i = 1; i <= 8; i++) {
-        ck_assert_int_eq(live(group, &now_ms, (struct life){i, 1, 20, false}), i == 4);
-    }
-    for (uint64_t offset = 1; offset <= 100; offset++) {
-        ck_assert_uint_eq(failures_of(group, offset), offset <= 20 ? 5 : 0);
-    }
-}
-
-TEST(the_batch_of_an_older_library_is_filled_step_by_step_and_fails_as_a_whole)
-{
-    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 9});
-    static struct group_member member;
-    crash_with(group, 101, 100);
-    crash_with(group, 101, 100);
-    join(group, &member, true);
-    for (uint64_t offset = 1; offset <= 20; offset++) {
-        uint64_t now_ms = offset == 1 ? 1000 : 1000 + ISOLATE_MS;
-        group_set_busy(group, &member, false, 0);
-        group_tick(group, now_ms, now_ms);
-        ck_assert_uint_eq(deliver(group, 101), 1);
-        group_set_busy(group, &member, true, offset);
-    }
-    group_leave(group, &member, true);
-    commit(group);
-    for (uint64_t offset = 1; offset <= 100; offset++) {
-        ck_assert_uint_eq(failures_of(group, offset), offset <= 20);
-    }
-}
-
 TEST(a_batch_worker_that_gets_on_between_its_crashes_never_waits)
 {
     struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 1});
     uint64_t now_ms = 1000;
     for (uint64_t i = 1; i <= 100; i += 10) {
-        ck_assert(!live(group, &now_ms, (struct life){i, i, i + 9, false}));
+        ck_assert(!live(group, &now_ms, (struct life){i, i, i + 9}));
         ck_assert_uint_eq(group_suspect_count(group), 0);
     }
-}
-
-TEST(a_program_that_takes_all_it_can_get_has_no_batch)
-{
-    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 9});
-    uint64_t now_ms = 1000;
-    for (uint64_t i = 1; i <= 5; i++) {
-        (void) live(group, &now_ms, (struct life){i, 1, 100, true});
-    }
-    ck_assert_uint_eq(failures_of(group, 1), 2);
-    ck_assert_uint_eq(failures_of(group, 2), 0);
 }
 
 TEST(a_program_that_returns_has_not_crashed_even_with_a_suspect)
@@ -168,7 +101,7 @@ TEST(a_program_that_returns_has_not_crashed_even_with_a_suspect)
     static struct group_member members[2];
     uint64_t now_ms = 1000;
     for (uint64_t i = 1; i <= 8; i++) {
-        ck_assert(!live(group, &now_ms, (struct life){i < 3 ? i : 3, 1, 1, false}));
+        ck_assert(!live(group, &now_ms, (struct life){i < 3 ? i : 3, 1, 1}));
         ck_assert(!is_dead(group, 1));
         if (i == 2) {
             join(group, &members[0], true);
@@ -229,43 +162,19 @@ static void tick(struct group *group, uint64_t isolates)
     group_tick(group, 1000 + isolates * ISOLATE_MS, 1000 + isolates * ISOLATE_MS);
 }
 
-TEST(a_suspect_that_crashes_with_company_has_not_failed_and_then_stays_alone_for_longer)
-{
-    struct group *group CLOSED_BY(group_end) = group_with_suspects(5);
-    static struct group_member member;
-    join_with_handlers(group, &member);
-    ck_assert_uint_eq(deliver(group, 8), 1);
-    begin(group, &member, 1);
-    tick(group, 1);
-    ck_assert_uint_eq(deliver(group, 8), 3);
-    tick(group, 3);
-    group_leave(group, &member, true);
-    ck_assert_uint_eq(tries_of(group, 1).failed, 0);
-
-    join_with_handlers(group, &member);
-    ck_assert_uint_eq(deliver(group, 8), 1);
-    begin(group, &member, 1);
-    tick(group, 8);
-    ck_assert_uint_eq(deliver(group, 8), 0);
-    tick(group, 9);
-    ck_assert_uint_eq(deliver(group, 8), 3);
-}
-
-TEST(a_lone_member_alternates_between_suspects_and_others_and_is_kept_free_only_once)
+TEST(a_lone_member_alternates_between_suspects_and_others)
 {
     struct group *group CLOSED_BY(group_end) = group_with_suspects(9);
     static struct group_member member;
     join_with_handlers(group, &member);
     ck_assert_uint_eq(deliver(group, 12), 1);
+    ck_assert(!group_is_standing_still(group, 12));
     report(group, &member, GROUP_ACK, 1, 1);
+    ck_assert_uint_eq(deliver(group, 12), 1);
+    ck_assert_uint_le(group_next_ms(group), 1000 + ISOLATE_MS);
     tick(group, 1);
-    ck_assert_uint_eq(deliver(group, 12), 3);
-    ck_assert_uint_eq(deliver(group, 22), 0); /* it is kept free, but its jobs take long */
-    ck_assert_uint_eq(group_next_ms(group), 1000 + 2 * ISOLATE_MS);
-    tick(group, 2);
-    ck_assert_uint_eq(deliver(group, 22), 11);
-    report(group, &member, GROUP_ACK, 3, 3);
-    ck_assert_uint_eq(deliver(group, 32), 11);
+    ck_assert_uint_eq(deliver(group, 12), 3 + 1); /* then no other message waits */
+    ck_assert_uint_eq(deliver(group, 22), 10);
 }
 
 TEST(a_lone_member_does_other_jobs_between_the_crashes_of_a_poison_message)
@@ -281,20 +190,64 @@ TEST(a_lone_member_does_other_jobs_between_the_crashes_of_a_poison_message)
     ck_assert_uint_eq(deliver(group, 8), 3);
 }
 
-TEST(a_prime_suspect_comes_in_the_end_even_if_no_member_is_ever_empty)
+TEST(a_suspect_comes_with_company_if_no_member_is_empty_in_time)
 {
-    struct group *group CLOSED_BY(group_end) = group_with_suspects(5);
+    struct group *group CLOSED_BY(group_end) = group_with_suspects(3);
     static struct group_member members[2];
+    group_replicated(group)->limits.dlq.max_failed = 9;
     join_with_handlers(group, &members[0]);
     join_with_handlers(group, &members[1]);
-    ck_assert_uint_eq(deliver(group, 6), 2);
+    ck_assert_uint_eq(deliver(group, 4), 2);
     begin(group, &members[0], 1);
     group_leave(group, &members[0], true);
-    uint64_t waits = 0;
-    while (deliver(group, 6) == 0 && waits < 100) {
-        tick(group, ++waits);
+    ck_assert_uint_eq(deliver(group, 5), 1); /* the member is not kept free */
+    tick(group, 1);
+    ck_assert_uint_eq(deliver(group, 5), 1);
+}
+
+TEST(a_program_that_collects_a_batch_gets_twice_as_many_suspects_each_second)
+{
+    struct group *group CLOSED_BY(group_end) = group_with_suspects(15);
+    static struct group_member member;
+    join_with_handlers(group, &member);
+    group_set_in_handler(group, &member, false);
+    for (uint64_t count = 1, now_ms = 2000; count <= 4; count *= 2, now_ms += 1000) {
+        ck_assert_uint_eq(deliver(group, 15), count);
+        begin(group, &member, 2 * count - 1);
+        group_tick(group, now_ms, now_ms);
     }
-    ck_assert_uint_eq(waits, 9);
+}
+
+/* A process with other consumers begins offset 1, and crashes so much later. */
+static void crash_among_others(struct group *group, uint64_t *now_ms, uint64_t after_ms)
+{
+    struct group_member member;
+    join_with_handlers(group, &member);
+    member.suspicion.is_among_others = true;
+    for (uint64_t end_ms = *now_ms + ISOLATE_MS; deliver(group, 2) == 0;) {
+        ck_assert_uint_lt(*now_ms, end_ms);
+        *now_ms += STEP_MS;
+        group_tick(group, *now_ms, *now_ms);
+    }
+    begin(group, &member, 1);
+    *now_ms += after_ms;
+    group_tick(group, *now_ms, *now_ms);
+    group_leave(group, &member, true);
+    commit(group);
+}
+
+TEST(beside_other_work_a_crash_counts_if_it_comes_equally_soon_or_too_often)
+{
+    for (unsigned varies = 0; varies <= 1; varies++) {
+        struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 9});
+        uint64_t now_ms = 1000;
+        uint64_t excused = varies ? 12 : 3;
+        for (uint64_t crashes = 1; crashes <= excused + 2; crashes++) {
+            crash_among_others(group, &now_ms, 60000 + varies * crashes * 1000);
+            ck_assert_uint_eq(failures_of(group, 1), crashes > excused ? crashes - excused : 0);
+            ck_assert_int_eq(suspects_is_unproven(group, 1), crashes > excused);
+        }
+    }
 }
 
 /* Were the cost quadratic, the test would not end in time. Slow invariants are quadratic. */
@@ -313,18 +266,18 @@ TEST(messages_pass_many_suspects_which_die_of_no_distance)
     group_replicated(group)->limits.holes_max = end;
     join_with_handlers(group, &members[0]);
     join_with_handlers(group, &members[1]);
-    ck_assert_uint_eq(deliver(group, end), 1);
+    ck_assert_uint_eq(deliver(group, end), 2);
     for (uint64_t offset = end; offset < 6 * end; offset++) {
         passed += deliver(group, offset + 1);
         report(group, &members[1], GROUP_ACK, offset, offset);
         group_check_distance(group);
     }
     ck_assert_uint_eq(passed, 5 * end);
-    do {
+    for (uint64_t count = 2; count != 0; count = deliver(group, 6 * end)) {
         group_ack_up_to(group, &members[0], end);
         group_ack_up_to(group, &members[1], end);
-        tried++;
-    } while (deliver(group, 6 * end) == 1);
+        tried += count;
+    }
     ck_assert_uint_eq(tried, end / 2);
 }
 
