@@ -521,7 +521,7 @@ int rg_extend(struct rg_consumer *consumer, uint64_t first, uint64_t last);
  * it with the group's back-off, and RG_EVENT_DEADLINE comes. Do not acknowledge it any more. */
 int rg_consumer_limit_work(struct rg_consumer *consumer, uint32_t limit_ms);
 /* If you run several jobs at once, call these before and after each one, on any thread. After a
- * crash, the group then does not blame them together as a batch, and a drain waits for them. */
+ * crash, the group then tries its suspects one at a time, and a drain waits for them. */
 void rg_job_begin(struct rg_consumer *consumer);
 void rg_job_end(struct rg_consumer *consumer);
 /* The group's name, also if the server chose it. Valid as long as the consumer. */
@@ -591,10 +591,19 @@ struct rg_timer {
  * call again only with the same name and message ID. `ret_timer` may be NULL. */
 int rg_schedule(struct rg_client *client, const char *stream, const struct rg_message *message,
                 const struct rg_when *when, struct rg_timer *ret_timer);
+/* The same for `count` messages, each with its rg_when, in few requests. After an error, some of
+ * the timers may be set, and no result is to be freed. `ret_timers`: NULL, or `count` items. */
+int rg_schedule_all(struct rg_client *client, const char *stream, const struct rg_message *messages,
+                    const struct rg_when *whens, size_t count, struct rg_timer *ret_timers);
 /* RG_OK: it will not fire. *ret_run_on_its_way (may be NULL): an earlier run is still to be stored.
  * RG_ERR_NOT_FOUND, also from rg_timer_get: it has fired, or was never set. */
 int rg_timer_cancel(struct rg_client *client, const char *stream, const char *name,
                     bool *ret_run_on_its_way);
+/* Cancel the timer if it waits, and remove the stream's records whose key is its name. So a job
+ * with that key is not delivered even if it is due, but one that has begun goes on. Needs the right
+ * `manage`. RG_ERR_NOT_FOUND: there was neither. `ret_removed` may be NULL. */
+int rg_timer_revoke(struct rg_client *client, const char *stream, const char *name,
+                    uint64_t *ret_removed);
 int rg_timer_get(struct rg_client *client, const char *stream, const char *name,
                  struct rg_timer *ret_timer);
 void rg_timer_free(struct rg_timer *timer);

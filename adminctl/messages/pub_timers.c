@@ -19,6 +19,7 @@ static struct {
     const char *cron;
     const char *zone;
     const char *name;
+    bool replaces;
 } given;
 
 static const struct option_spec timer_specs[] = {
@@ -32,6 +33,8 @@ static const struct option_spec timer_specs[] = {
     {"zone", 0, OPTION_TEXT, &given.zone, "ZONE", "time zone of --at and --cron: Europe/Berlin"},
     {"timer", 0, OPTION_TEXT, &given.name, "TIMER",
      "the timer's name, to move or cancel it; for several lines, a pattern as for --id"},
+    {"replaces", 0, OPTION_FLAG, &given.replaces, NULL,
+     "in a table: each run of the timer removes its earlier ones, so they do not pile up"},
 };
 
 static struct when when;
@@ -163,7 +166,8 @@ void pub_timers_set(struct pub *pub, struct lines *lines)
         const struct rg_header *header = &pub->template.headers[i];
         batch_header_append(&headers, span_of_bytes(header->name), span_of_bytes(header->value));
     }
-    batch_extras_append(&headers, &(struct batch_record){.priority = pub->priority});
+    batch_extras_append(
+        &headers, &(struct batch_record){.priority = pub->priority, .replaces = given.replaces});
     pub_batches(pub, lines, pub_lines_at_once(pub, BATCH_TIMERS), send_timers, &headers);
 }
 

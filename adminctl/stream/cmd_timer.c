@@ -77,6 +77,20 @@ static int info_or_cancel(struct ctl *ctl)
     return report_end(&out);
 }
 
+static int timer_revoke(struct ctl *ctl)
+{
+    uint64_t removed = 0;
+    int error = rg_timer_revoke(ctl->client, ctl->arguments[0], ctl->arguments[1], &removed);
+    if (error != 0) {
+        return ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot %s", ctl->what);
+    }
+    struct output *out = report_object(ctl);
+    output_text(out, "stream", span_of(ctl->arguments[0]));
+    output_text(out, "name", span_of(ctl->arguments[1]));
+    output_number(out, "removed", removed);
+    return report_end(&out);
+}
+
 const struct command timer_commands[] = {
     {.usage = "adminctl timer VERB ...",
      .summary = "list and cancel the timers and schedules that `pub` has set"},
@@ -103,5 +117,13 @@ const struct command timer_commands[] = {
      PARTITIONS(.question = "Cancel timer '$2' in", .may_lack = true, .is_brief = true),
      .what = "cancel timer '$2' of stream '$1'",
      .run = info_or_cancel},
+    {.usage = "adminctl timer revoke STREAM TIMER",
+     .summary = "cancel a timer, and remove its runs that wait",
+     .help = "Cancel a timer if it waits, and remove the records whose key is its name. So a job "
+             "with that key is not delivered even if it is due, but one that has begun goes on.\n"
+             "Exit code 3 if there was neither a timer nor a record.",
+     PARTITIONS(.question = "Revoke timer '$2' in", .may_lack = true, .is_brief = true),
+     .what = "revoke timer '$2' of stream '$1'",
+     .run = timer_revoke},
     {0},
 };

@@ -10,7 +10,7 @@
 #include "client/publish/publish.h"
 
 #define OP(name) RAILGUN__TIMERS__OP__##name
-enum { ID_BYTES = 16 };
+enum { ID_BYTES = 16, REQUEST_TIMERS = 1000, REQUEST_BYTES = 256 << 10 };
 
 static char *text_of(struct span text)
 {
@@ -51,9 +51,9 @@ static struct rg_timer timer_of(const struct timer_info_view *info)
     return timer;
 }
 
-/* *ret_ok points into `answer`. */
-static int ask(struct rg_client *client, const struct timers_view *request, struct buf *answer,
-               struct timers_ok_view *ret_ok)
+/* The answer must have `count` timers, unless that is 0. *ret_ok points into `answer`. */
+static int ask(struct rg_client *client, const struct timers_view *request, size_t count,
+               struct buf *answer, struct timers_ok_view *ret_ok)
 {
     struct call call = {.field = RAILGUN__FRAME__BODY_TIMERS};
     timers_view_write(&call.body, request);
@@ -61,7 +61,7 @@ static int ask(struct rg_client *client, const struct timers_view *request, stru
     buf_append(answer, call.ret_body.bytes);
     call_release(&call);
     if (result == 0 && (timers_ok_view_check(buf_span(answer), ret_ok) < 0 ||
-                        (request->op != OP(LIST) && ret_ok->timers.count != 1))) {
+                        (count != 0 && ret_ok->timers.count != count))) {
         return error_note(ERR_PROTOCOL, "the answer cannot be read");
     }
     return result;
@@ -73,7 +73,7 @@ static int ask_about_one(struct rg_client *client, const struct timers_view *req
 {
     LOCAL_BUF(answer);
     struct timers_ok_view ok = {0};
-    int result = ask(client, request, &answer, &ok);
+    int result = ask(client, request, 1, &answer, &ok);
     if (result != 0) {
         return result;
     }
@@ -114,20 +114,65 @@ static int encode(struct rg_client *client, struct rg_message message, const str
     return result;
 }
 
-int rg_schedule(struct rg_client *client, const char *stream, const struct rg_message *message,
-                const struct rg_when *when, struct rg_timer *ret_timer)
+/* Set the first timers in one request, and tell their number. `ret_timers` may be NULL. */
+static int set_some(struct rg_client *client, const char *stream, const struct rg_message *messages,
+                    const struct rg_when *whens, size_t *count, struct rg_timer *ret_timers)
 {
     LOCAL_BUF(batch);
-    int result = admin_check(client, "rg_schedule",
-                             stream != NULL && when != NULL && message != NULL &&
-                                 !message_has_null(message));
-    result = result == 0 ? encode(client, *message, when, &batch) : result;
-    if (result != 0) {
-        return result;
+    LOCAL_BUF(answer);
+    size_t taken = 0;
+    for (; taken < *count && taken < REQUEST_TIMERS; taken++) {
+        size_t size = batch.size;
+        int result = encode(client, messages[taken], &whens[taken], &batch);
+        if (result != 0) {
+            return result;
+        }
+        if (taken != 0 && batch.size > REQUEST_BYTES) {
+            batch.size = size;
+            break;
+        }
     }
     const struct timers_view request = {
         .stream = span_of(stream), WITH(op, OP(SET)), .batch = buf_span(&batch)};
-    return ask_about_one(client, &request, ret_timer, NULL);
+    struct timers_ok_view ok = {0};
+    int result = ask(client, &request, taken, &answer, &ok);
+    if (result != 0) {
+        return result;
+    }
+    VIEW_EACH (timer_info, info, ok.timers) {
+        if (ret_timers != NULL) {
+            *ret_timers++ = timer_of(&info);
+        }
+    }
+    *count = taken;
+    return 0;
+}
+
+int rg_schedule_all(struct rg_client *client, const char *stream, const struct rg_message *messages,
+                    const struct rg_when *whens, size_t count, struct rg_timer *ret_timers)
+{
+    bool are_given = stream != NULL && (count == 0 || (messages != NULL && whens != NULL));
+    for (size_t i = 0; are_given && i < count; i++) {
+        are_given = !message_has_null(&messages[i]);
+    }
+    int result = admin_check(client, "rg_schedule", are_given);
+    size_t done = 0;
+    while (result == 0 && done < count) {
+        size_t some = count - done;
+        result = set_some(client, stream, messages + done, whens + done, &some,
+                          ret_timers != NULL ? ret_timers + done : NULL);
+        done += result == 0 ? some : 0;
+    }
+    for (size_t i = 0; result != 0 && ret_timers != NULL && i < done; i++) {
+        rg_timer_free(&ret_timers[i]);
+    }
+    return result;
+}
+
+int rg_schedule(struct rg_client *client, const char *stream, const struct rg_message *message,
+                const struct rg_when *when, struct rg_timer *ret_timer)
+{
+    return rg_schedule_all(client, stream, message, when, 1, ret_timer);
 }
 
 int rg_timer_cancel(struct rg_client *client, const char *stream, const char *name,
@@ -144,6 +189,28 @@ int rg_timer_cancel(struct rg_client *client, const char *stream, const char *na
                                         .name = span_of(name),
                                         .id = span_make(id, sizeof(id))};
     return ask_about_one(client, &request, NULL, ret_run_on_its_way);
+}
+
+int rg_timer_revoke(struct rg_client *client, const char *stream, const char *name,
+                    uint64_t *ret_removed)
+{
+    uint64_t removed = 0;
+    int cancelled = rg_timer_cancel(client, stream, name, NULL);
+    if (cancelled != 0 && cancelled != ERR_NOT_FOUND) {
+        return cancelled;
+    }
+    const struct rg_remove runs = {.key = {name, strlen(name)}};
+    int result = rg_stream_remove(client, stream, &runs, &removed);
+    if (result != 0) {
+        return result;
+    }
+    if (cancelled != 0 && removed == 0) {
+        return error_note(ERR_NOT_FOUND, "no timer has this name, and no record has it as its key");
+    }
+    if (ret_removed != NULL) {
+        *ret_removed = removed;
+    }
+    return 0;
 }
 
 int rg_timer_get(struct rg_client *client, const char *stream, const char *name,
@@ -182,7 +249,7 @@ int rg_timer_list(struct rg_client *client, const char *stream, struct rg_bytes 
                                         WITH(op, OP(LIST)),
                                         .after = span_make(after.data, after.size),
                                         .limit = limit};
-    result = ask(client, &request, &answer, &ok);
+    result = ask(client, &request, 0, &answer, &ok);
     if (result != 0) {
         return result;
     }

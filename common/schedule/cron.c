@@ -18,7 +18,7 @@
 
 enum field { SECOND, MINUTE, HOUR, DAY, MONTH, WEEKDAY, FIELD_COUNT };
 enum direction { BACKWARDS = -1, FORWARDS = 1 };
-enum { LAST_DAY = 0, SECOND_SUNDAY = 7, LEAP_YEAR = 2000 };
+enum { LAST_DAY = 0, SECOND_SUNDAY = 7, WEEK = 7, LAST_WEEK = 6, LEAP_YEAR = 2000 };
 
 static const struct {
     const char *name;
@@ -32,7 +32,7 @@ static const struct {
     {"hour", 0, 23, "", ""},
     {"day", 1, 31, "", ", L"},
     {"month", 1, 12, "JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC", ", JAN-DEC"},
-    {"weekday", 0, SECOND_SUNDAY, "SUN MON TUE WED THU FRI SAT", ", SUN-SAT"},
+    {"weekday", 0, SECOND_SUNDAY, "SUN MON TUE WED THU FRI SAT", ", SUN-SAT, MON#1"},
 };
 
 static bool has(uint64_t bits, int64_t number)
@@ -77,9 +77,23 @@ static bool number_read(enum field field, struct span text, uint64_t *ret_number
            *ret_number <= fields[field].last;
 }
 
-/* The bits of one item of a list; 0 if it is wrong. */
-static uint64_t item_read(enum field field, struct span item)
+/* The bit of an item such as MON#1; 0 if it is wrong. */
+static uint64_t week_read(struct span item)
 {
+    uint64_t weekday;
+    uint64_t week = LAST_WEEK;
+    bool is_valid = number_read(WEEKDAY, str_take(&item, '#'), &weekday) &&
+                    (str_is_any_case(item, "L") ||
+                     (str_to_u64(item, &week) == 0 && week != 0 && week < LAST_WEEK));
+    return is_valid ? UINT64_C(1) << (week * WEEK + weekday % WEEK) : 0;
+}
+
+/* The bits of one item of a list; 0 if it is wrong. Sets *has_wrapped if its range wraps around. */
+static uint64_t item_read(enum field field, struct span item, bool *has_wrapped)
+{
+    if (field == WEEKDAY && contains(item, '#')) {
+        return week_read(item);
+    }
     if (field == DAY && str_is_any_case(item, "L")) {
         return 1U << LAST_DAY;
     }
@@ -88,9 +102,10 @@ static uint64_t item_read(enum field field, struct span item)
     bool has_end = contains(range, '-');
     uint64_t first = fields[field].first;
     uint64_t last = field == WEEKDAY ? SECOND_SUNDAY - 1 : fields[field].last;
+    uint64_t size = last - first + 1;
     uint64_t step = 1;
     /* A step of 90 minutes would run each hour, which nobody means. */
-    if (has_step && (str_to_u64(item, &step) != 0 || step == 0 || step > last - first + 1)) {
+    if (has_step && (str_to_u64(item, &step) != 0 || step == 0 || step > size)) {
         return 0;
     }
     if (!is_any(range)) {
@@ -103,19 +118,23 @@ static uint64_t item_read(enum field field, struct span item)
     if (field == WEEKDAY && first != 0 && last == 0) {
         last = SECOND_SUNDAY;
     }
+    if (has_end && last < first) {
+        *has_wrapped = true;
+        last += size;
+    }
     uint64_t bits = 0;
     for (uint64_t number = first; number <= last; number += step) {
-        bits |= UINT64_C(1) << (field == WEEKDAY ? number % SECOND_SUNDAY : number);
+        bits |= UINT64_C(1) << (fields[field].first + (number - fields[field].first) % size);
     }
     return bits;
 }
 
-static uint64_t list_read(enum field field, struct span list)
+static uint64_t list_read(enum field field, struct span list, bool *has_wrapped)
 {
     uint64_t bits = 0;
     for (bool has_more = true; has_more;) {
         has_more = contains(list, ',');
-        uint64_t item = item_read(field, str_take(&list, ','));
+        uint64_t item = item_read(field, str_take(&list, ','), has_wrapped);
         if (item == 0) {
             return 0;
         }
@@ -153,6 +172,18 @@ static bool split(struct span text, struct span lists[FIELD_COUNT])
     return count == FIELD_COUNT && text.size == 0;
 }
 
+/* Does the list name a weekday by a number? Those after # and / are no weekdays. */
+static bool has_weekday_numbers(struct span list)
+{
+    for (size_t i = 0; i < list.size; i++) {
+        bool begins_value = i == 0 || list.data[i - 1] == ',' || list.data[i - 1] == '-';
+        if (begins_value && list.data[i] >= '0' && list.data[i] <= '9') {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool has_a_date(const struct cron *self)
 {
     for (int month = 1; month <= 12; month++) {
@@ -185,8 +216,13 @@ int cron_parse(struct span text, struct span zone, struct buf *why, struct cron 
                              "year, leave it out; " EXAMPLE);
         return ERR_BAD_FORMAT;
     }
+    if (contains(lists[WEEKDAY], '#') && !is_any(lists[DAY])) {
+        buf_append_text(why, "cron: with a #, the day must be *; for example, '0 9 * * MON#1'");
+        return ERR_BAD_FORMAT;
+    }
+    bool has_wrapped = false;
     for (enum field field = SECOND; field < FIELD_COUNT; field++) {
-        bits[field] = list_read(field, lists[field]);
+        bits[field] = list_read(field, lists[field], &has_wrapped);
         if (bits[field] == 0) {
             buf_printf(why,
                        "cron: the %s cannot be '%s'; use %u-%u%s or *, also as 1,3 or 1-5 or "
@@ -202,9 +238,11 @@ int cron_parse(struct span text, struct span zone, struct buf *why, struct cron 
         .hours = (uint32_t) bits[HOUR],
         .days = (uint32_t) bits[DAY],
         .months = (uint16_t) bits[MONTH],
-        .weekdays = (uint8_t) bits[WEEKDAY],
+        .weekdays = bits[WEEKDAY],
         .takes_either = !begins_with_any(lists[DAY]) && !begins_with_any(lists[WEEKDAY]),
-        .names_hours = !contains(lists[HOUR], '*') && bits[HOUR] != item_read(HOUR, span_of("*")),
+        .names_hours = !contains(lists[HOUR], '*') && bits[HOUR] != (1U << 24) - 1,
+        .needs_level_seven = has_wrapped || contains(lists[WEEKDAY], '#'),
+        .is_ambiguous = span_is(lists[DAY], "?") && has_weekday_numbers(lists[WEEKDAY]),
     };
     if (!has_a_date(&self)) {
         buf_printf(why,
@@ -255,7 +293,10 @@ static int64_t match(const struct cron *self, int64_t local_s, enum direction di
         int64_t passed_s = date.tm_hour * HOUR_S + date.tm_min * MINUTE_S + date.tm_sec;
         bool is_day =
             has(self->days, date.tm_mday) || (has(self->days, LAST_DAY) && date.tm_mday == days);
-        bool is_weekday = has(self->weekdays, date.tm_wday);
+        bool is_weekday =
+            has(self->weekdays, date.tm_wday) ||
+            has(self->weekdays, (date.tm_mday + 6) / WEEK * WEEK + date.tm_wday) ||
+            (date.tm_mday + WEEK > days && has(self->weekdays, LAST_WEEK * WEEK + date.tm_wday));
         if (!has(self->months, date.tm_mon + 1)) {
             local_s =
                 leave(local_s, (date.tm_mday - 1) * DAY_S + passed_s, days * DAY_S, direction);

@@ -96,7 +96,8 @@ static int check_size(const struct timer_record *self, const struct batch_limits
 }
 
 /* What else is wrong with it as a publisher's record; NULL: nothing. */
-static const char *find_fault_in_sent(const struct timer_record *self, uint64_t now_us)
+static const char *find_fault_in_sent(const struct timer_record *self,
+                                      const struct timer_rules *rules)
 {
     const struct batch_record *record = &self->record;
     if (record->key.size == 0) {
@@ -111,7 +112,13 @@ static const char *find_fault_in_sent(const struct timer_record *self, uint64_t 
     if (record->not_before_us != 0 && self->timer.has_after_ms) {
         return "after: a timer has either a delay or a date";
     }
-    return record->not_before_us > now_us + DELAY_MS_MAX * 1000
+    if (self->timer.cron.size != 0 && self->cron.is_ambiguous) {
+        return "cron: with '?', give weekdays by name, such as MON: in Quartz, Sunday is 1, not 0";
+    }
+    if (self->timer.cron.size != 0 && self->cron.needs_level_seven && !rules->has_level_seven) {
+        return "cron: # and ranges that wrap around need the cluster's level 7";
+    }
+    return record->not_before_us > rules->now_us + DELAY_MS_MAX * 1000
                ? "at: the date can be at most 100 years ahead"
                : NULL;
 }
@@ -124,7 +131,7 @@ static int check_for_table(struct span *rest, const struct timer_rules *rules, s
         return ERR_BAD_REQUEST;
     }
     why->size = size;
-    const char *fault = find_fault_in_sent(&sent, rules->now_us);
+    const char *fault = find_fault_in_sent(&sent, rules);
     return fault != NULL ? fail(ERR_BAD_REQUEST, why, fault)
                          : check_size(&sent, rules->limits, why);
 }
@@ -278,8 +285,10 @@ static void append_content(const struct timer_record *self, struct buf *out)
                        1 << RECORD__SIZE | 1 << RECORD__SHOWS_STORED_TIME;
     append_fields(&self->record, without | (timer_is_schedule(timer) ? 1U << RECORD__EVENT_MS : 0),
                   out);
-    VIEW_WRITE(out, record, .has_key = timer->has_key, .key = timer->key,
-               .has_ttl_ms = timer->has_ttl_ms, .ttl_ms = timer->ttl_ms);
+    bool is_named = self->record.replaces && timer->key.size == 0; /* replacing needs a key */
+    VIEW_WRITE(out, record, .has_key = timer->has_key,
+               .key = is_named ? self->record.key : timer->key, .has_ttl_ms = timer->has_ttl_ms,
+               .ttl_ms = timer->ttl_ms);
 }
 
 bool timer_record_has_same_runs(const struct timer_record *a, const struct timer_record *b)
@@ -312,6 +321,11 @@ void timer_record_append_run(const struct timer_record *self, uint64_t offset, u
     batch_header_append(batch, span_of(HEADER_NAME), self->record.key);
     date_append(&text, due_us, (struct span){0});
     batch_header_append(batch, span_of(HEADER_DUE), buf_span(&text));
+    if (self->record.id.size != 0 && !timer_is_schedule(&self->timer)) {
+        pb_append_bytes(batch, RECORD__ID, self->record.id);
+        pb_end(batch, record);
+        return;
+    }
     /* A copy or a restored table makes the same ID. After a restore, offsets are used again. */
     size_t id = pb_begin(batch, RECORD__ID);
     buf_append_text(batch, "timer");

@@ -17,6 +17,7 @@ struct timer_rules {
     bool is_table; /* of timers; other streams take none */
     const struct batch_limits *limits;
     uint64_t now_us;
+    bool has_level_seven;
 };
 /* The batch has passed batch_check. Returns 0, ERR_BAD_REQUEST or ERR_TOO_LARGE. An error sets
  * *ret_record, and appends the reason to `why`. */
@@ -50,6 +51,13 @@ void timer_batch_stamp(struct span batch, uint64_t now_us, struct buf *out);
 /* Append a tombstone. Only that of a confirmed cancel has a `timer`: pass 0 for the others. */
 void timer_record_append_tombstone(const struct timer_record *sent, uint64_t cancelled_us,
                                    struct buf *batch);
+
+/* A tombstone with Timer.start_us removes only a timer that was stored before that time, and is
+ * not stored otherwise. With it, a timer displaces its namesakes in a topic's other partitions. */
+static inline bool timer_record_is_displacing(const struct timer_record *sent)
+{
+    return sent->record.is_null && sent->timer.start_us != 0;
+}
 
 /* Are both schedules, and were they given the same times? */
 bool timer_record_continues(const struct timer_record *sent, const struct timer_record *stored);

@@ -47,36 +47,41 @@ static bool file_begins_with(const char *path, const char *start, char line[LINE
     return begins;
 }
 
-static bool folder_take(const char *folder)
+/* Use this folder if it has zones, and they are newer than those found so far. */
+static void folder_offer(const char *folder)
 {
     static const char label[] = "# version ";
     char line[LINE_SIZE];
+    char version[LINE_SIZE] = "";
     if (folder[0] != '/' || access(STR_FORMAT(PATH_MAX, "%s/Europe", folder), X_OK) != 0) {
-        return false;
+        return;
     }
     if (file_begins_with(STR_FORMAT(PATH_MAX, "%s/tzdata.zi", folder), label, line)) {
         struct span rest = span_of(line + strlen(label));
-        str_escape(str_take(&rest, '\n'), data.version, sizeof(data.version));
+        str_escape(str_take(&rest, '\n'), version, sizeof(version));
     }
-    return str_copy(data.folder, sizeof(data.folder), span_of(folder)) == 0;
+    if ((data.folder[0] == '\0' || strcmp(version, data.version) > 0) &&
+        str_copy(data.folder, sizeof(data.folder), span_of(folder)) == 0) {
+        memcpy(data.version, version, sizeof(version));
+    }
 }
 
-/* The archive and the wheel carry a copy. The system's zones come first: they get updates. */
+/* The archive and the wheel carry a copy of the zones. It counts if the system's are older. */
 static bool folder_find(void)
 {
     if (data.folder[0] != '\0') {
         return true;
     }
     const char *given = or_empty(getenv("TZDIR"));
-    if (given[0] != '\0') {
-        return folder_take(given);
-    }
     char program[PATH_MAX] = "";
     const char *end =
         readlink("/proc/self/exe", program, sizeof(program) - 1) > 0 ? strrchr(program, '/') : NULL;
-    return folder_take(SYSTEM_FOLDER) ||
-           (end != NULL && folder_take(STR_FORMAT(PATH_MAX, "%.*s/../share/zoneinfo",
-                                                  (int) (end - program), program)));
+    folder_offer(given[0] != '\0' ? given : SYSTEM_FOLDER);
+    if (given[0] == '\0' && end != NULL) {
+        folder_offer(
+            STR_FORMAT(PATH_MAX, "%.*s/../share/zoneinfo", (int) (end - program), program));
+    }
+    return data.folder[0] != '\0';
 }
 
 /* Each part of a zone's name begins with a capital. That leaves out other folders, "localtime",
@@ -178,7 +183,8 @@ int zone_find(struct span name, struct buf *why, const struct zone **ret_zone)
     const struct zone *self = has_data && is_name(name) ? zone_load(name) : NULL;
     pthread_mutex_unlock(&data.lock);
     if (self == NULL) {
-        buf_printf(why, "zone: '%s' is unknown%s", STR_ESCAPE(NAME_SIZE, name),
+        buf_printf(why, "zone: '%s' is unknown%s%s%s", STR_ESCAPE(NAME_SIZE, name),
+                   has_data ? " to tzdata " : "", has_data ? data.version : "",
                    has_data ? "; use a name such as Europe/Berlin, America/New_York or UTC"
                             : ", because the package tzdata is not installed");
         return ERR_NOT_FOUND;

@@ -13,6 +13,7 @@
 #include "common/wire/packed_summary.h"
 
 #include "frontd/catalog/timer_tables.h"
+#include "frontd/rgp/namesakes.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
 #include "frontd/stream/moves.h"
@@ -183,6 +184,12 @@ static void publish_done(struct request *request, enum bus_outcome outcome,
                          const struct bus_message *reply)
 {
     struct session *session = request->session;
+    if (request->keep.size != 0 && outcome == BUS_OK && reply->status == 0) {
+        request->answer = RAILGUN__FRAME__BODY_PUBLISH_OK;
+        if (namesakes_remove(request, reply->meta, reply->meta)) {
+            return;
+        }
+    }
     session_pass_reply(request, outcome, reply, RAILGUN__FRAME__BODY_PUBLISH_OK);
     if (session != NULL && outcome == BUS_OK && reply->status == ERR_PROTOCOL) {
         /* the batch was malformed: close, as for any malformed frame */
@@ -210,6 +217,7 @@ static int publish_send(struct session *self, const struct frame_view *view, str
     self->publish_bytes += request->publish_bytes;
     ++*frontd->counters.publishes;
     *frontd->counters.publish_bytes += batch_plain_bytes(publish->batch);
+    namesakes_note(request, stream, publish->batch);
     /* Borrowed: the bus or the queue takes its own reference. */
     struct slice batch = {owner, publish->batch};
     to_logd_publish(frontd->logd, request, stream, publish, &batch);

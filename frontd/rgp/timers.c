@@ -14,6 +14,7 @@
 
 #include "frontd/catalog/timer_tables.h"
 #include "frontd/rgp/handle.h"
+#include "frontd/rgp/namesakes.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
 #include "frontd/stream/to_logd.h"
@@ -171,12 +172,17 @@ static bool take_round(struct sequel *self, struct span reply)
 static void publish_done(struct request *request, enum bus_outcome outcome,
                          const struct bus_message *reply)
 {
-    if (request->session == NULL || outcome != BUS_OK || reply->status != 0) {
+    if (outcome != BUS_OK || reply->status != 0) {
         session_pass_answer(request, outcome, reply);
         return;
     }
     struct view_list infos = publish_ok_view(reply->meta).timers;
-    VIEW_WRITE(&request->keep, timers_ok, .timers = infos);
+    LOCAL_BUF(answer);
+    VIEW_WRITE(&answer, timers_ok, .timers = infos);
+    if (namesakes_remove(request, reply->meta, buf_span(&answer)) || request->session == NULL) {
+        return;
+    }
+    buf_set(&request->keep, buf_span(&answer));
     if (infos.count != 1 || !timer_info_view(view_last_bytes(infos)).run_on_its_way ||
         request->frontd->is_draining) {
         session_answer(request, request->answer, buf_span(&request->keep));
@@ -215,6 +221,9 @@ static int publish(struct session *self, const struct frame_view *view,
     request->number = table->log_group;
     ++*frontd->counters.publishes;
     *frontd->counters.publish_bytes += batch->bytes.size;
+    if (!how.has_expect) { /* whole_timers sends a cancel to each partition */
+        namesakes_note(request, table, batch->bytes);
+    }
     to_logd_publish(frontd->logd, request, table, &how, batch);
     return 0;
 }

@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 
 #include "frontd/base/upstream.h"
@@ -416,6 +417,15 @@ static int admit_deletion(struct stored *self, const struct catalog_stream *stre
     return size->deleting_from == 0 || size->bytes / 3 < size->deleting_from ? 0 : ERR_QUOTA;
 }
 
+bool stored_lets_logd_decide(const struct session *session, uint64_t corr,
+                             const struct catalog_stream *stream)
+{
+    const struct frontd *frontd = session->frontd;
+    return timer_tables_target(stream).size != 0 &&
+           stored_is_full(frontd->stored, stream->namespace_) &&
+           catalog_has_level(frontd->catalog, CLUSTER_LEVEL_SEVEN) && !moves_allow(session, corr);
+}
+
 int stored_admit(struct session *session, const struct frame_view *view,
                  const struct catalog_stream *stream, struct span batch, bool may_be_done)
 {
@@ -433,7 +443,12 @@ int stored_admit(struct session *session, const struct frame_view *view,
         if (bytes >= quota->bytes &&
             !(moves_allow_frame(session, view) &&
               moves_fit_quota(&total->overdraft, bytes, quota->bytes, now_ms(self)))) {
-            result = deletions_only(batch, stream->spec) ? admit_deletion(self, stream) : ERR_QUOTA;
+            bool is_checked_by_logd =
+                (view->field == FRAME__TIMERS || view->field == FRAME__PUBLISH) &&
+                stored_lets_logd_decide(session, view->corr, stream);
+            result = deletions_only(batch, stream->spec) ? admit_deletion(self, stream)
+                     : is_checked_by_logd                ? 0
+                                                         : ERR_QUOTA;
         }
         if (result != 0 && self->streams_serial != catalog_streams_serial(self->frontd->catalog)) {
             return wait_for_look(self); /* a stream may have been deleted */

@@ -286,13 +286,23 @@ static int set_timers(struct publish *publish, const struct slice *batch,
                       : error;
 }
 
-static int admit_timers(struct publish *publish, struct slice *batch, struct answer_error *refusal)
+static int admit_timers(struct publish *publish, struct screening *screening,
+                        struct answer_error *refusal)
 {
     LOCAL_BUF(stored);
+    struct slice *batch = &screening->batch;
+    struct timers_tally tally;
+    bool tells = publish->sent.owner != NULL;
     struct timers_setting setting = {.cancels = publish->expect.cancels_timer,
+                                     .lacks_room = publish->is_at_quota ||
+                                                   replica_is_full(publish->stream->replica),
+                                     /* IDs, sequences and `told` rely on the number of records. */
+                                     .may_skip = !tells && publish->with_id == 0 &&
+                                                 publish->own == NULL && !publish->chained.is_set,
+                                     .tally = &tally,
                                      .batch = &stored,
-                                     .told = publish->sent.owner != NULL ? &publish->told : NULL};
-    setting.looks = setting.cancels || setting.told != NULL;
+                                     .told = tells ? &publish->told : NULL};
+    setting.looks = setting.cancels || tells || (setting.lacks_room && !publish->deletes);
     int error = set_timers(publish, batch, setting, refusal);
     if (error == ERR_INCOMPLETE) {
         setting.looks = true;
@@ -300,6 +310,15 @@ static int admit_timers(struct publish *publish, struct slice *batch, struct ans
     }
     if (error != 0) {
         return error;
+    }
+    publish->is_unchanged = setting.lacks_room && tally.unchanged == screening->count;
+    if (publish->is_at_quota && !publish->is_unchanged) {
+        refusal->detail = "the namespace stores as many bytes as its quota allows";
+        return ERR_QUOTA;
+    }
+    screening->count -= tally.skipped;
+    if (screening->count == 0) {
+        return 0;
     }
     struct payload *copy = payload_copy(buf_span(&stored));
     if (copy == NULL) {
@@ -514,7 +533,7 @@ int publish_admit(struct append *self, struct publish *publish, struct screening
         error = check_limits(publish, screening->batch.bytes, refusal);
     }
     if (error == 0 && stream->spec.is_timers && screening->count != 0) {
-        error = admit_timers(publish, &screening->batch, refusal);
+        error = admit_timers(publish, screening, refusal);
     }
     if (error == ERR_OVERLOADED && may_wait_for_scan(publish)) {
         loop_timer_ensure(self->logd->loop, &self->retry_timer, SCAN_POLL_MS);

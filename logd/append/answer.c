@@ -50,7 +50,8 @@ static void timers_encode(struct buf *meta, const struct publish *publish)
             }
             exception++;
             left--;
-        } else if (publish->index != 0 && view_next_bytes(&told, &info)) {
+        } else if ((publish->index != 0 || publish->is_unchanged) &&
+                   view_next_bytes(&told, &info)) {
             pb_append_bytes(meta, PUBLISH_OK__TIMERS, info);
         } else {
             timers_tell_repeated(publish->stream, record, offset++, publish->ts_us, false, meta);

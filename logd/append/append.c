@@ -162,7 +162,7 @@ static bool may_use_reserve(const struct publish *publish)
     const struct stream *stream = publish->stream;
     const struct logd *logd = stream->logd;
     size_t bytes = publish->batch.bytes.size;
-    return publish->deletes ||
+    return publish->deletes || publish->is_unchanged ||
            (stream->spec.transient && publish->ticket != 0 &&
             stream->removal.reserve_bytes + bytes < TRANSIENT_BYTES_MAX &&
             journal_spares(logd->journal, bytes, logd->append->followers_reserve_bytes));
@@ -313,6 +313,15 @@ static bool has_outputs(const struct publish *publish)
     return received >= publish->forwarded_first;
 }
 
+/* Must an admitted publish be stored? Only the answer to a Timers frame can say that its timers are
+ * unchanged. Other publishers need offsets, and their records take the place of the old ones. */
+static bool needs_entry(const struct publish *publish, const struct screening *screening)
+{
+    bool is_told =
+        publish->is_unchanged && publish->sent.owner != NULL && screening->count == publish->total;
+    return publish->forwarded.index != 0 || (screening->count != 0 && !is_told);
+}
+
 static enum publish_step publish_propose(struct append *self, struct publish *publish)
 {
     struct stream *stream = publish->stream;
@@ -378,10 +387,15 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
     }
     struct answer_error refusal = {0};
     refusal.error = publish_admit(self, publish, &screening, &refusal);
-    if (refusal.error == 0) {
+    if (refusal.error == 0 && needs_entry(publish, &screening)) {
         return publish_commit(self, publish, &screening);
     }
     screening_undo(publish, &screening);
+    if (refusal.error == 0) {
+        publish->count = 0;
+        publish_answer(self, publish);
+        return PUBLISH_GONE;
+    }
     if (refusal.error == ERR_AGAIN) {
         return PUBLISH_HELD;
     }
@@ -650,6 +664,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->is_move = meta.ask.moves;
     publish->is_relayed = meta.ask.relayed;
     publish->is_needed = meta.ask.at_quota;
+    publish->is_at_quota = meta.ask.at_quota && !meta.ask.deletes;
     if (meta.ask.tells_timers) {
         publish->sent = slice_ref(&message->body);
     }

@@ -31,7 +31,8 @@ static int check_timers(const struct publish *publish, struct span batch, bool h
     struct batch_limits limits = publish->is_large
                                      ? large_limits(options->limits, options->journal.file_bytes)
                                      : options->limits;
-    struct timer_rules rules = {is_for_timers(stream), &limits, stream_wall_us(stream)};
+    struct timer_rules rules = {is_for_timers(stream), &limits, stream_wall_us(stream),
+                                logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN)};
     return timer_batch_check(batch, &rules, ret_record, why);
 }
 

@@ -59,6 +59,8 @@ struct publish {
     bool deletes;         /* as in LogPublish */
     bool is_move;         /* it may use the working room of a full disk */
     bool is_needed;       /* publishers wait for the space that it frees */
+    bool is_at_quota;     /* it is refused unless it leaves all its timers unchanged */
+    bool is_unchanged;    /* it does so, and there is no room for more records */
     bool is_relayed;      /* AMQP's relay has added headers to a stored record */
     bool is_large;        /* see common/wire/large.h */
     struct origin origin; /* only in clusters in which streams can have several replicas */

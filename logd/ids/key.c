@@ -35,12 +35,14 @@ uint64_t ids_payload_hash(struct span payload)
     return XXH3_64bits(payload.data, payload.size);
 }
 
-/* A retry may have other values in these headers. The list is part of the stored hashes. */
+/* A retry may have other values in these headers, and a timer adds two of them to its run.
+ * The list is part of the stored hashes. */
 static bool header_may_differ(struct span name)
 {
     static const char *const names[] = {
         "traceparent",   "tracestate",   "baggage",         "b3",
-        "uber-trace-id", "sentry-trace", "x-amzn-trace-id", "x-cloud-trace-context"};
+        "uber-trace-id", "sentry-trace", "x-amzn-trace-id", "x-cloud-trace-context",
+        "railgun-timer", "railgun-due"};
     static const char *const prefixes[] = {"x-b3-", "x-datadog-", "rg-dlq-"};
     const char *text = (const char *) name.data;
     for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {

@@ -31,7 +31,11 @@ struct timers {
      * as for a new schedule, then that run must be found first: the schedule is *unplanned*. */
     struct lane schedules;
     struct timer_queue unusable; /* records that are no timers */
-    uint64_t added;              /* to the queues since the last turn */
+    /* Schedules whose zone this node lacks. The mark passes them, so they miss their runs. */
+    struct timer_queue zoneless;
+    struct buf lacking_zone; /* of the last one that was read */
+    uint64_t zones_again_ms; /* then that zone is looked for again */
+    uint64_t added;          /* to the queues since the last turn */
 
     /* What the plans rely on: */
     uint64_t first_date_us;  /* the first date that was known; 0: none yet */
@@ -84,6 +88,8 @@ const struct outbox_output *stored_round(const struct stream *stream);
 /* Work until the lane's first timer is kept and planned, or the lane has trouble or is empty.
  * Returns false if that needs another turn. */
 bool round_prepare(struct timers *self, struct lane *lane, uint64_t date_us);
+/* Now and then, plan the zoneless schedules again if a zone was installed. */
+void round_retry_zones(struct timers *self);
 /* Fire some of the lane's due timers. Nothing may be in flight. A failure becomes its trouble. */
 void round_run(struct timers *self, struct lane *lane, uint64_t date_us);
 

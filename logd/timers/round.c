@@ -3,6 +3,7 @@
  * time and offset, because the mark stands for all earlier runs. */
 #include "logd/timers/private.h"
 
+#include "common/schedule/zone.h"
 #include "common/store/steady.h"
 
 enum {
@@ -13,6 +14,7 @@ enum {
     AHEAD_BYTES = 64 << 10,
     BUSY_MS = 20,  /* until a log without room is tried again */
     FULL_MS = 200, /* the same for a full disk */
+    ZONES_AGAIN_MS = 5000,
 };
 
 struct round {
@@ -101,10 +103,31 @@ static bool read_first(struct round *self)
     if (error == ERR_BAD_FORMAT) {
         timer_queue_push(&timers->unusable, timer_queue_pop(&lane->queue));
         buf_reset(&lane->trouble);
+    } else if (error == ERR_NOT_FOUND) {
+        timer_queue_push(&timers->zoneless, timer_queue_pop(&lane->queue));
+        buf_set(&timers->lacking_zone, self->timer.timer.zone);
+        buf_reset(&lane->trouble);
     } else if (error != 0) {
         lane->again_ms = timers_now_ms(timers) + TIMERS_AGAIN_MS;
     }
     return error == 0;
+}
+
+void round_retry_zones(struct timers *self)
+{
+    const struct zone *zone;
+    LOCAL_BUF(why);
+    if (self->zoneless.count == 0 || timers_now_ms(self) < self->zones_again_ms) {
+        return;
+    }
+    self->zones_again_ms = timers_now_ms(self) + ZONES_AGAIN_MS;
+    if (zone_find(buf_span(&self->lacking_zone), &why, &zone) == 0) {
+        for (size_t i = 0; i < self->zoneless.count; i++) {
+            timer_queue_push(&self->schedules.queue,
+                             (struct timer_run){0, self->zoneless.runs[i].offset});
+        }
+        timer_queue_release(&self->zoneless);
+    }
 }
 
 static void move_first(struct timer_queue *queue, uint64_t due_us)

@@ -4,6 +4,7 @@
 #include "logd/timers/setting.h"
 
 #include "common/wire/client.pb-c.h"
+#include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
 #include "logd/timers/date.h"
 #include "logd/timers/private.h"
@@ -100,6 +101,23 @@ static int check_cancel(struct work *self, struct previous previous)
     return error != ERR_BAD_FORMAT ? error : old.record.has_timer ? 0 : ERR_NOT_FOUND;
 }
 
+/* Was the timer stored before this time? Returns 1, 0, or ERR_OVERLOADED. */
+static int is_stored_before(struct stream *stream, struct previous previous, uint64_t time_us)
+{
+    struct stream_page page;
+    uint64_t last;
+    if (previous.place == NULL || previous.place->is_tombstone || previous.is_in_batch) {
+        return 0;
+    }
+    int error = single_read(stream, previous.place->offset, &page, &last);
+    if (error != 0) {
+        return error == ERR_CORRUPT ? 1 : ERR_OVERLOADED;
+    }
+    bool is_before = page.times[0].ts_us < time_us;
+    stream_page_release(&page);
+    return is_before;
+}
+
 static int put_tombstone(struct work *self, const struct timer_record *sent,
                          struct previous previous)
 {
@@ -112,6 +130,13 @@ static int put_tombstone(struct work *self, const struct timer_record *sent,
     return setting->cancels ? check_cancel(self, previous) : 0;
 }
 
+static bool is_same_one_off(const struct timer_record *sent, const struct timer_record *old)
+{
+    return !timer_is_schedule(&sent->timer) && !timer_is_schedule(&old->timer) &&
+           sent->record.not_before_us == old->record.not_before_us &&
+           timer_record_has_same_runs(sent, old);
+}
+
 /* `has_times`: its zone is known here. Only the output of a transaction can lack that. */
 static int put_timer(struct work *self, struct timer_record *sent, bool has_times,
                      struct previous previous)
@@ -119,7 +144,7 @@ static int put_timer(struct work *self, struct timer_record *sent, bool has_time
     uint64_t begin_us = timer_record_begin_us(sent, self->date.likely_us);
     bool exists = previous.place != NULL && !previous.place->is_tombstone;
     uint32_t change = exists ? CHANGE(MOVED) : CHANGE(CREATED);
-    if (exists && timer_is_schedule(&sent->timer)) {
+    if (exists && (timer_is_schedule(&sent->timer) || self->setting->lacks_room)) {
         struct timer_record old;
         int error = read_previous(self, previous, &old);
         if (error == ERR_OVERLOADED) {
@@ -129,8 +154,11 @@ static int put_timer(struct work *self, struct timer_record *sent, bool has_time
             uint64_t offset = previous.is_in_batch ? UINT64_MAX : previous.place->offset;
             begin_us = stored_timer_due_us(self->stream, &old, offset, self->date.reached_us);
             change = timer_record_has_same_runs(sent, &old) ? CHANGE(UNCHANGED) : change;
+        } else if (error == 0 && is_same_one_off(sent, &old)) {
+            change = CHANGE(UNCHANGED);
         }
     }
+    self->setting->tally->unchanged += change == CHANGE(UNCHANGED);
     timer_record_stamp(sent, self->date.likely_us, begin_us);
     bool is_noted = change != CHANGE(CREATED) && self->setting->told != NULL &&
                     logd_has_level(self->stream->logd, CLUSTER_LEVEL_SEVEN);
@@ -153,7 +181,8 @@ static int put_next(struct work *self, struct span *rest)
     struct key_record own = {.offset = self->setting->batch->size + 1, .has_key = true};
     buf_reset(&self->why);
     int error = timer_record_next(rest, &self->why, &sent);
-    if (!self->setting->looks && timer_is_schedule(&sent.timer)) {
+    bool is_displacing = self->setting->may_skip && timer_record_is_displacing(&sent);
+    if (!self->setting->looks && (is_displacing || timer_is_schedule(&sent.timer))) {
         return ERR_INCOMPLETE;
     }
     if (self->setting->looks) {
@@ -163,6 +192,11 @@ static int put_next(struct work *self, struct span *rest)
         previous.is_in_batch = previous.place != NULL;
         previous.place =
             previous.is_in_batch ? previous.place : key_index_newest(self->index, own.hash);
+    }
+    int applies = is_displacing ? is_stored_before(self->stream, previous, sent.timer.start_us) : 1;
+    if (applies != 1) {
+        self->setting->tally->skipped++;
+        return applies;
     }
     if (sent.record.is_null) {
         error = put_tombstone(self, &sent, previous);
@@ -180,6 +214,7 @@ int timers_set(struct stream *stream, struct span batch, const struct timers_set
                const char **ret_detail)
 {
     struct work work = {.stream = stream, .setting = setting};
+    *setting->tally = (struct timers_tally){0};
     int error = setting->looks ? table_get(stream, &work.index) : 0;
     if (error != 0) {
         *ret_detail = error == ERR_QUOTA ? TABLE_IS_TOO_LARGE : TABLE_IS_SCANNING;

@@ -6,16 +6,24 @@
 
 struct stream;
 
+struct timers_tally {
+    uint32_t skipped;
+    uint32_t unchanged;
+};
+
 struct timers_setting {
     /* Look at the timers that the batch replaces. Schedules, cancels and `told` need that. Then no
      * removal may be in flight, and no record with one of the batch's names. */
     bool looks;
-    bool cancels;      /* as Expect.cancels_timer */
+    bool cancels;    /* as Expect.cancels_timer */
+    bool lacks_room; /* also find out which one-off timers are unchanged; needs `looks` */
+    bool may_skip;   /* follow timer_record_is_displacing, so `batch` may get fewer records */
+    struct timers_tally *tally;
     struct buf *batch; /* gets the records to store */
     struct buf *told;  /* gets PublishOk.timers for each of them; may be NULL */
 };
 /* Returns 0, or an error and its static *ret_detail. ERR_OVERLOADED: try again soon. Only
- * ERR_INCOMPLETE has no detail: the batch has a schedule, so call it again with `looks`. */
+ * ERR_INCOMPLETE has no detail: the batch needs `looks`, so call it again with that. */
 int timers_set(struct stream *stream, struct span batch, const struct timers_setting *setting,
                const char **ret_detail);
 

@@ -2,7 +2,10 @@
  * see every earlier change of the table, so it begins only when nothing is in flight. */
 #include "logd/timers/timers.h"
 
+#include "common/base/str.h"
+#include "common/bus/nodes.h"
 #include "common/run/turns.h"
+#include "common/wire/cluster.h"
 #include "logd/base/events.h"
 #include "logd/stream/table.h"
 #include "logd/timers/date.h"
@@ -52,6 +55,7 @@ void timers_forget(struct stream *stream)
         timer_queue_release(&self->one_offs.queue);
         timer_queue_release(&self->schedules.queue);
         timer_queue_release(&self->unusable);
+        timer_queue_release(&self->zoneless);
     }
 }
 
@@ -63,6 +67,7 @@ static void on_follow(struct stream *stream)
         timers_forget(stream);
         buf_release(&self->one_offs.trouble);
         buf_release(&self->schedules.trouble);
+        buf_release(&self->lacking_zone);
         buf_release(&self->held);
         MEM_FREE(stream->timers);
     }
@@ -206,6 +211,7 @@ static void sweep_all(struct timers *self)
         sweep(self, &self->one_offs.queue, index->live.records - index->schedules);
         sweep(self, &self->schedules.queue, index->schedules);
         timer_queue_sweep(&self->unusable, SWEEP_STEPS_MIN, stored_timer_is_gone, self->stream);
+        timer_queue_sweep(&self->zoneless, SWEEP_STEPS_MIN, stored_timer_is_gone, self->stream);
         self->added = 0;
     }
 }
@@ -251,6 +257,7 @@ static void fire(struct timers *self, uint64_t date_us)
         !check_plans(self, date_us)) {
         return;
     }
+    round_retry_zones(self);
     bool has_schedules = is_ready(self, &self->schedules, date_us);
     bool has_one_offs = is_ready(self, &self->one_offs, date_us);
     if (!may_write || !(has_schedules || has_one_offs) || stored_round(stream) != NULL) {
@@ -296,6 +303,13 @@ static void append_fault(const struct timers *self, struct timers_date date, str
         buf_append_text(out, "schedules wait: the date went back, and is before their last run");
     } else if (self->next_due_us != 0 && date.likely_us > date.reached_us + TIMERS_TOLERATED_US) {
         buf_append_text(out, "the replicas' clocks disagree, and the earlier date counts");
+    } else if (self->zoneless.count != 0) {
+        struct bus *bus = stream->logd->bus;
+        buf_printf(out,
+                   "node %u lacks time zones such as '%s', so %zu of the schedules cannot run: "
+                   "update its package tzdata",
+                   (unsigned) max_u64(bus != NULL ? bus_own_node(bus) : 0, CLUSTER_FOUNDER),
+                   STR_ESCAPE(64, buf_span(&self->lacking_zone)), self->zoneless.count);
     } else if (self->unusable.count != 0) {
         buf_printf(out, "the table's record at offset %" PRIu64 " is no valid timer: remove it",
                    self->unusable.runs[0].offset);

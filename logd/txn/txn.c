@@ -198,7 +198,8 @@ static int check_output(struct attempt *self, uint32_t i)
         error = check_ids(self, batch, are_required);
     }
     if (error == 0 && (target->is_timers || summary.has_timers)) {
-        struct timer_rules rules = {target->is_timers, &limits, stream_wall_us(stream)};
+        struct timer_rules rules = {target->is_timers, &limits, stream_wall_us(stream),
+                                    logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN)};
         error = timer_batch_check(batch, &rules, &self->error.record, self->why);
         self->error.detail = error != 0 ? buf_text(self->why) : NULL;
     }

@@ -46,10 +46,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (batch_check(batch, &limits, &summary, &at_fault) != 0) {
         return 0;
     }
-    int error =
-        timer_batch_check(batch, &(struct timer_rules){true, &limits, NOW_US}, &at_fault, &why);
+    int error = timer_batch_check(batch, &(struct timer_rules){true, &limits, NOW_US, true},
+                                  &at_fault, &why);
     INVARIANT((error != 0) == (why.size != 0));
-    (void) timer_batch_check(batch, &(struct timer_rules){false, &limits, NOW_US}, &at_fault, &why);
+    (void) timer_batch_check(batch, &(struct timer_rules){false, &limits, NOW_US, true}, &at_fault,
+                             &why);
     while (batch.size != 0) {
         struct timer_record timer;
         if (timer_record_next(&batch, &why, &timer) == 0) {

@@ -49,6 +49,21 @@ def test_a_name_moves_and_cancels(node: Node) -> None:
     assert "leap" in left and "moved" not in left and "cancelled" not in left
 
 
+def test_a_name_means_one_timer_in_all_partitions(node: Node) -> None:
+    producer, topic = producer_of(node, "one"), "one._timers"
+
+    def places() -> list[bool]:
+        return ["cart" in node.adminctl("timer", "ls", f"one._p{n}") for n in range(2)]
+
+    for partition in 0, 1, 1, 0, 1:
+        assert send(producer, topic, "x", partition, timer="cart", after="1d") == ""
+        assert places() == [partition == 0, partition == 1]
+    node.adminctl("pub", "one._p0", "x", "--timer", "cart", "--after", "1d")
+    assert places() == [True, False]
+    assert send(producer, topic, None, 1, timer="cart") == ""
+    assert places() == [False, False]
+
+
 def test_a_retry_with_the_headers_of_a_run_spares_its_schedule(node: Node) -> None:
     producer, topic = producer_of(node, "retried"), "retried._timers"
     copied = {"timer": "nightly", "due": "2020-01-01T00:00:00Z"}
@@ -83,6 +98,8 @@ def test_a_transaction_sets_no_timer(node: Node) -> None:
 def test_an_ordinary_topic_with_such_a_name_takes_all_but_timers(node: Node) -> None:
     producer, topic = producer_of(node, "with"), "without._timers"
     node.adminctl("stream", "ensure", "without")
+    assert "Unknown topic" in kcat(node, "-L", "-t", topic)
+    node.adminctl("stream", "ensure", topic)
     for value in "short", LONG:
         assert send(producer, topic, value, after="1h") == "INVALID_RECORD"
         assert send(producer, topic, value, zone="west", timer="egg") == ""

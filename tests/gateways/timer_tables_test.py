@@ -150,6 +150,8 @@ def test_at_the_quota_schedules_wait_and_timers_can_be_cancelled(node: Node) -> 
     node.adminctl("quota", "set", "small", "--bytes", "1B")
     wait_for(lambda: b"quota" in state(link, "q").get("held", b""))
     wait_for(lambda: put(link, "q", "more").startswith("QUOTA"))
+    assert not put(link, "q", "often", every_ms=1000)
+    assert put(link, "q", "often", every_ms=2000).startswith("QUOTA")
     assert not error_of(ask(link, "q", "CANCEL", name="once"))
     before = info(link, "q")["records"]
     node.adminctl("quota", "set", "small", "--bytes", "1M")

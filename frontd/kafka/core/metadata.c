@@ -6,6 +6,7 @@
 
 #include "common/access/acls.h"
 
+#include "frontd/catalog/timer_tables.h"
 #include "frontd/kafka/core/brokers.h"
 #include "frontd/kafka/core/replicas.h"
 #include "frontd/kafka/core/topics.h"
@@ -137,12 +138,14 @@ static bool has_second_partition(const struct kafka_call *call, struct span topi
                                kafka_partition_name(topic, 1, room)) != NULL;
 }
 
-/* A new topic of this name would keep the table's stream from being undeleted. */
-static bool is_deleted_timer_table(const struct kafka_call *call, struct span topic)
+/* Would a new topic of this name keep a stream from getting timers, or from being undeleted? */
+static bool is_for_timer_table(const struct kafka_call *call, struct span topic)
 {
-    const struct catalog_stream *deleted =
-        catalog_find_deleted(call->frontd->catalog, call->session->namespace_, topic);
-    return deleted != NULL && kafka_is_for_timers(deleted);
+    const struct catalog *catalog = call->frontd->catalog;
+    struct span namespace_ = call->session->namespace_;
+    const struct catalog_stream *deleted = catalog_find_deleted(catalog, namespace_, topic);
+    return (deleted != NULL && kafka_is_for_timers(deleted)) ||
+           timer_tables_target_by_name(catalog, namespace_, topic) != NULL;
 }
 
 void kafka_metadata(struct kafka_call *call)
@@ -184,7 +187,7 @@ void kafka_metadata(struct kafka_call *call)
         }
         wanted->is_to_create =
             creates != 0 && kafka_may_topic(call, NEED_CREATE, wanted->name, 0) &&
-            !is_deleted_timer_table(call, wanted->name) &&
+            !is_for_timer_table(call, wanted->name) &&
             (settings->kafka_partitions > 1 || !has_second_partition(call, wanted->name));
         has_new |= wanted->is_to_create;
         if (!wanted->is_to_create) {

@@ -8,6 +8,7 @@
 #include "common/base/str.h"
 #include "common/schedule/cron.h"
 #include "common/schedule/when.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
@@ -84,8 +85,9 @@ static const char *problem_of(const struct order *self, bool is_null)
     return NULL;
 }
 
+/* With `is_drawn`, Timer.change says that no other partition can have the timer's name. */
 static bool time_append(struct buf *fields, const struct when_words *words, struct span key,
-                        struct buf *why)
+                        bool is_drawn, struct buf *why)
 {
     struct when when;
     struct cron cron;
@@ -96,7 +98,8 @@ static bool time_append(struct buf *fields, const struct when_words *words, stru
     VIEW_WRITE(fields, record, .not_before_us = when.at_us,
                WITH_MESSAGE(timer, timer, .has_after_ms = when.has_after_ms,
                             .after_ms = when.after_ms, .every_ms = when.every_ms, .cron = when.cron,
-                            .zone = when.zone, .has_key = key.data != NULL, .key = key));
+                            .zone = when.zone, .has_key = key.data != NULL, .key = key,
+                            .change = is_drawn ? RAILGUN__TIMER_INFO__CHANGE__CREATED : 0));
     return true;
 }
 
@@ -110,13 +113,13 @@ bool kafka_timer_append(struct buf *batch, const struct batch_record *record, st
         buf_append_text(why, problem);
         return false;
     }
-    if (record->is_null) {
-        VIEW_WRITE(&fields, record, .is_null = true);
-    } else if (!time_append(&fields, &order.words, record->key, why)) {
-        return false;
-    }
     /* A retry usually copies all headers of a run. It must not replace the run's schedule. */
     order.name = record->is_null || repeats(&order) ? order.name : order.own_name;
+    if (record->is_null) {
+        VIEW_WRITE(&fields, record, .is_null = true);
+    } else if (!time_append(&fields, &order.words, record->key, order.name.size == 0, why)) {
+        return false;
+    }
     if (order.name.size == 0) {
         uint64_t bits[2];
         entropy_fill(bits, sizeof(bits));

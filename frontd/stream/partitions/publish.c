@@ -323,8 +323,7 @@ int whole_publish(const struct whole *self)
 }
 
 /* Handle a Timers frame: set timers in partition 0, but look for an existing timer in all
- * partitions. Setting them in one partition gives each name one timer, whatever its key is and
- * however the topic grows. Kafka's producers may have set timers in any partition. */
+ * partitions. Kafka's producers may have set it in any of them (frontd/rgp/namesakes.h). */
 int whole_timers(const struct whole *self)
 {
     struct timers_view timers;

@@ -16,7 +16,7 @@ export type {
   DeleteOptions, EnsureOptions, GroupSpec, PublishOptions, PutOptions, RemoveOptions, Stream,
   StreamSpec,
 } from "./stream.js";
-export type { ScheduleOptions, Timer, When } from "./timers.js";
+export type { NewTimer, ScheduleOptions, Timer, When } from "./timers.js";
 export type {
   PostOptions, Replies, RequestOptions, Responder, SendOptions, SubscribeOptions, Subscription,
   SubscriptionEvent, TopicMessage,

@@ -19,7 +19,8 @@ import {
 import type { Abortable, Session } from "./session.js";
 import { type Opening, opening } from "./source.js";
 import {
-  type ScheduleOptions, type Timer, cancelTimer, getTimer, listTimers, setTimer,
+  type NewTimer, type ScheduleOptions, type Timer, cancelTimer, getTimer, listTimers, setTimer,
+  setTimers,
 } from "./timers.js";
 
 export interface PublishOptions extends RecordOptions, Conditions, Abortable {}
@@ -200,12 +201,35 @@ export class Stream {
     return setTimer(this.#session, this.name, data, options);
   }
 
+  /** Like `schedule`, for any number of timers. After an error, some of them may be set. */
+  async scheduleAll(timers: Iterable<NewTimer>, options?: Abortable): Promise<Timer[]> {
+    return setTimers(this.#session, this.name, checkList(timers), onlySignal(options));
+  }
+
   /**
    * Cancels a timer or a schedule. NOT_FOUND: it has fired, or was never set.
    * `runOnItsWay`: an earlier run is still to be stored.
    */
   async cancel(name: string, options?: Abortable): Promise<{ runOnItsWay: boolean }> {
     return cancelTimer(this.#session, this.name, name, onlySignal(options));
+  }
+
+  /**
+   * Cancels the timer if it waits, and removes the records whose key is its name. So a job with
+   * that key is not delivered even if it is due, but one that has begun goes on. Resolves to the
+   * number of records. NOT_FOUND: there was neither a timer nor a record. Needs the right `manage`.
+   */
+  async revoke(name: string, options: Abortable = {}): Promise<number> {
+    let missing: RailgunError | undefined;
+    try {
+      await this.cancel(name, options);
+    } catch (error) {
+      if (!(error instanceof RailgunError) || error.code !== Code.NOT_FOUND) throw error;
+      missing = error;
+    }
+    const removed = await this.remove({ ...options, key: name });
+    if (missing && removed === 0) throw missing;
+    return removed;
   }
 
   /** A timer that waits, with its record; or the error NOT_FOUND. */

@@ -26,8 +26,17 @@ export interface When {
 }
 
 /** `id` makes the call count once. The other options of a record are those of each run. */
-export interface ScheduleOptions
-  extends When, Pick<RecordOptions, "key" | "id" | "headers" | "priority" | "ttlMs">, Abortable {}
+export interface TimerOptions
+  extends When, Pick<RecordOptions, "key" | "id" | "headers" | "priority" | "ttlMs"> {
+  /** In a table: each run removes the earlier ones. Its key defaults to `name`. */
+  replaces?: boolean | undefined;
+}
+
+export interface ScheduleOptions extends TimerOptions, Abortable {}
+
+export interface NewTimer extends TimerOptions {
+  payload: Data;
+}
 
 export interface Timer extends Pick<When, "everyMs" | "cron" | "zone"> {
   name: string;
@@ -42,7 +51,9 @@ export interface Timer extends Pick<When, "everyMs" | "cron" | "zone"> {
 }
 
 const WHEN = { name: 1, afterMs: 1, at: 1, everyMs: 1, cron: 1, zone: 1 } as const;
+const TIMER = { ...WHEN, key: 1, id: 1, headers: 1, priority: 1, ttlMs: 1, replaces: 1 } as const;
 const PAGE_TIMERS = 1000;
+const REQUEST_BYTES = 256 << 10;
 
 /** The name of the table with a stream's timers: see common/gateways/timer_table.h. */
 export const tableOf = (stream: string) => stream.replace(/(\._p\d{1,4})?$/, "._timers$&");
@@ -107,6 +118,9 @@ function timerOf({ name, dueUs, timer: { everyMs, cron, zone } }: wire.TimerInfo
   return { name: textOf(name), due: runs.at(0), runs, everyMs, cron, zone };
 }
 
+const changedTimerOf = (info: wire.TimerInfo): Timer =>
+  ({ ...timerOf(info), change: info.change as Timer["change"] });
+
 async function askAboutOne(session: Session, timers: wire.Timers, signal: AbortSignal | undefined) {
   const ok = await session.call({ timers }, "timersOk", { signal, hasId: timers.op !== "get" });
   if (ok.timers?.length !== 1) throw malformed("the answer does not have one timer");
@@ -116,11 +130,35 @@ async function askAboutOne(session: Session, timers: wire.Timers, signal: AbortS
 export async function setTimer(
   session: Session, stream: string, data: Data, options: ScheduleOptions,
 ): Promise<Timer> {
-  checkOptions(options, { ...WHEN, key: 1, id: 1, headers: 1, priority: 1, ttlMs: 1, signal: 1 });
+  checkOptions(options, { ...TIMER, signal: 1 });
   const out = new Writer();
   encodeTimer(session, out, data, options, options, options.id ?? randomId(session));
   const info = await askAboutOne(session, { stream, op: "set", batch: out.view() }, options.signal);
-  return { ...timerOf(info), change: info.change as Timer["change"] };
+  return changedTimerOf(info);
+}
+
+/** Checks all timers before it sets the first one. */
+export async function setTimers(
+  session: Session, stream: string, timers: Iterable<NewTimer>, signal?: AbortSignal,
+): Promise<Timer[]> {
+  const requests: { out: Writer; count: number }[] = [];
+  for (const timer of timers) {
+    checkOptions(timer, { ...TIMER, payload: 1 }, "timer's field");
+    let last = requests.at(-1);
+    if (!last || last.count === PAGE_TIMERS || last.out.view().length >= REQUEST_BYTES) {
+      requests.push(last = { out: new Writer(), count: 0 });
+    }
+    encodeTimer(session, last.out, timer.payload, timer, timer, timer.id ?? randomId(session));
+    last.count++;
+  }
+  const set: Timer[] = [];
+  for (const { out, count } of requests) {
+    const request = { stream, op: "set", batch: out.view() } as const;
+    const ok = await session.call({ timers: request }, "timersOk", { signal, hasId: true });
+    if (ok.timers?.length !== count) throw malformed("the answer does not have all timers");
+    set.push(...ok.timers.map(changedTimerOf));
+  }
+  return set;
 }
 
 export async function cancelTimer(

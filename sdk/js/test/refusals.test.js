@@ -26,6 +26,21 @@ test("no call ignores an option, nor a field of a record", async (t) => {
     () => stream.publish("x", { ...message, ...odd }),
     () => stream.get("key", odd),
     () => stream.cancel("timer", odd),
+    () => stream.revoke("timer", odd),
+    () => stream.schedule("x", { afterMs: 1, ...odd }),
+    () => stream.scheduleAll([{ payload: "x", afterMs: 1 }], odd),
+    () => stream.scheduleAll([{ payload: "x", afterMs: 1 }, { payload: "x", afterMs: 1, ...odd }]),
+    () => stream.timer("timer", odd),
+    () => stream.timers(odd),
+    () => stream.keys(odd),
+    () => stream.remove({ key: "k", ...odd }),
+    () => stream.partitions(odd),
+    () => stream.groupInfo("g", odd),
+    () => stream.ensureGroup("h", odd),
+    () => stream.ensureGroup("h", { dlq: odd }),
+    () => client.ensureStream("options", odd),
+    () => client.ensureStream("options", { dedup: odd }),
+    () => client.ensureExchange("options", odd),
     () => stream.delete(odd),
     () => stream.deleteGroup("g", odd),
     () => stream.setFloor("h", 1, odd),
@@ -44,6 +59,18 @@ test("no call ignores an option, nor a field of a record", async (t) => {
   }
   assert.equal((await stream.info()).nextOffset, 4n);
   assert.equal((await stream.publishBatch([message, { ...message, payload: "x" }])).count, 2);
+});
+
+test("many timers are set in one call, and a due job can be revoked", async (t) => {
+  const jobs = await (await clientFor(t, node.address)).ensureStream("many", { timers: true });
+  const names = Array.from({ length: 2500 }, (_, i) => `cart.${i}`);
+  const timers = await jobs.scheduleAll(
+    names.map((name, i) => ({ payload: "x".repeat(300), name, key: name, afterMs: i && 1e7 })));
+  assert.deepEqual(timers.map(({ name }) => name), names);
+  for await (const _ of jobs.read({ follow: true })) break;
+  assert.deepEqual([await jobs.revoke("cart.0"), await jobs.revoke("cart.1")], [1, 0]);
+  await assert.rejects(jobs.revoke("cart.0"), { codeName: "NOT_FOUND" });
+  assert.equal((await jobs.timers()).length, names.length - 2);
 });
 
 test("other values fail without a version, and are ignored with a lower one", async (t) => {

@@ -192,6 +192,7 @@ PyObject *record_new(const struct rg_record *record, struct rg_place place,
 bool message_is_stale(const struct record *self);
 /* End the jobs of this thread or task. Returns whether one of them is not settled. */
 bool messages_end_jobs(struct source_object *consumer, const PyObject *taker);
+bool messages_have_job(struct source_object *consumer, const PyObject *taker);
 /* `nack` NULL: acknowledge. Does nothing if it is settled or stale. */
 PyObject *message_settle(PyObject *object, const struct rg_nack *nack);
 /* Like consumer_nack_and_return, which may wait for the server: other threads run meanwhile. */

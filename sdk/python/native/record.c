@@ -103,6 +103,16 @@ bool messages_end_jobs(struct source_object *consumer, const PyObject *taker)
     return has_open;
 }
 
+bool messages_have_job(struct source_object *consumer, const PyObject *taker)
+{
+    LIST_EACH (struct record, job, &consumer->jobs, of_jobs) {
+        if (job->taker == (uintptr_t) taker) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void record_dealloc(PyObject *object)
 {
     struct record *self = (struct record *) object;
@@ -216,12 +226,12 @@ static PyObject *message_nack(PyObject *object, PyObject *arguments, PyObject *k
 }
 
 /* Returns NULL after an exception, such as that of a signal's handler. */
-static PyObject *current_taker(void)
+static PyObject *begin_work(void)
 {
     static PyObject *function;
     if (function == NULL) {
         PyObject *failures = PyImport_ImportModule("railgun._failures");
-        function = failures != NULL ? PyObject_GetAttrString(failures, "current_taker") : NULL;
+        function = failures != NULL ? PyObject_GetAttrString(failures, "begin_work") : NULL;
         Py_XDECREF(failures);
         PyErr_Clear(); /* imports fail while the interpreter ends */
     }
@@ -231,7 +241,7 @@ static PyObject *current_taker(void)
 static PyObject *message_enter(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
     struct record *self = (struct record *) object;
-    PyObject *taker = current_taker();
+    PyObject *taker = begin_work();
     if (taker == NULL) {
         return NULL;
     }

@@ -522,6 +522,11 @@ static PyObject *source_end_jobs(PyObject *object, PyObject *taker)
     return PyBool_FromLong(messages_end_jobs((struct source_object *) object, taker));
 }
 
+static PyObject *source_has_job_of(PyObject *object, PyObject *taker)
+{
+    return PyBool_FromLong(messages_have_job((struct source_object *) object, taker));
+}
+
 static PyObject *source_expects(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
     struct rg_consumer *consumer = source_consumer_if_open((struct source_object *) object);
@@ -624,6 +629,7 @@ static PyMethodDef methods[] = {
     {"has_in_hand", source_has_in_hand, METH_NOARGS, NULL},
     {"has_jobs", source_has_jobs, METH_NOARGS, NULL},
     {"end_jobs", source_end_jobs, METH_O, NULL},
+    {"has_job_of", source_has_job_of, METH_O, NULL},
     {"expects", source_expects, METH_NOARGS, NULL},
     {"has_ended", source_has_ended, METH_NOARGS, NULL},
     {"set_failed", source_set_failed, METH_O, NULL},

@@ -229,7 +229,9 @@ class Stream:
 
     publish_batch = blocking(aio.Stream.publish_batch)
     schedule = blocking(aio.Stream.schedule)
+    schedule_all = blocking(aio.Stream.schedule_all)
     cancel = blocking(aio.Stream.cancel)
+    revoke = blocking(aio.Stream.revoke)
     timer = blocking(aio.Stream.timer)
     timers = blocking(aio.Stream.timers)
     get = blocking(aio.Stream.get)

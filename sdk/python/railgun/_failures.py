@@ -3,6 +3,7 @@ nacked. Otherwise the consumer closes as if it had crashed, and the server finds
 orderly end counts for no message."""
 import asyncio
 import contextlib
+import contextvars
 import os
 import signal
 import sys
@@ -86,6 +87,19 @@ def taker_ended(taker: Any, error: BaseException | None) -> None:
 def current_taker() -> Any:
     return asyncio._get_running_loop() and asyncio.current_task() or (
         sys.modules["gevent"].getcurrent() if _gevent.is_in_use() else threading.current_thread())
+
+
+# The thread or task whose job or loop runs in this context. Tasks that it creates inherit that.
+owner: contextvars.ContextVar[Callable[[], Any]] = contextvars.ContextVar("railgun.owner",
+                                                                          default=lambda: None)
+
+
+def begin_work() -> Any:
+    """Returns the current thread or task, and makes it the owner of this context."""
+    taker = current_taker()
+    if owner.get()() is not taker:
+        owner.set(weakref.ref(taker))
+    return taker
 
 
 def is_gone(taker: Any) -> bool:

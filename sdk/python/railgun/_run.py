@@ -122,7 +122,7 @@ class Worker:
         """Runs the jobs in the caller's thread or task."""
         session, take = self.consumer._session, self.consumer._take
         handler, jobs, limit = self.handler, self.jobs, self.limit
-        self.consumer._at_work[self] = _failures.current_taker()
+        self.consumer._at_work[self] = _failures.begin_work()
         while True:
             if session.must_yield():
                 await session.sleep(0)
@@ -188,7 +188,7 @@ class Worker:
     async def work(self, message: Message) -> None:
         try:
             if message in self.jobs:
-                self.consumer._at_work[message] = _failures.current_taker()
+                self.consumer._at_work[message] = _failures.begin_work()
                 with message:
                     await self.call(message)
         except Exception:

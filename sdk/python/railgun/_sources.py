@@ -25,6 +25,7 @@ OnEvent = Callable[[Event], object]
 RETRY_SECONDS = 0.1
 CATCH_UP_SECONDS = 0.02  # how often to look whether a reader has reached the end
 DRAIN_SECONDS = 0.005  # how often to look whether a drain has ended
+OWNER_SECONDS = 1  # a job that lasts longer awaits the task that closes its consumer
 VERDICT_SECONDS = 1  # how long an `except` clause has to settle a message itself
 EXIT_SECONDS = 5  # how long a program may take to end after `sys.exit` or Ctrl-C
 ANSWER_SECONDS = 600  # how long SIGTERM waits for the handler of a subscription
@@ -430,7 +431,7 @@ class Consumer(Source[Message]):
                 self._asks += 1  # it may have collected a batch for an outer loop
         self._begin()
         key = object()
-        self._at_work[key] = _failures.current_taker()
+        self._at_work[key] = _failures.begin_work()
         asks = self._asks
         return _native.Loop(ended, self._take, wait)
 
@@ -446,12 +447,24 @@ class Consumer(Source[Message]):
         self._ask()
         return await super().receive(timeout)
 
+    async def _find_caller(self) -> object:
+        """Returns the thread or task that waits for the current one. A job may close through
+        `gather` or `wait_for`, which make a task. It may also leave that task alone, and end."""
+        caller, owner = _failures.current_taker(), _failures.owner.get()()
+        end = time.monotonic() + OWNER_SECONDS
+        while owner is not None and owner is not caller and not _failures.is_gone(owner) and (
+                owner in self._at_work.copy().values() or self._source.has_job_of(owner)):
+            if time.monotonic() >= end:
+                return owner
+            await self._session.sleep(DRAIN_SECONDS)
+        return caller
+
     async def _finish_drain(self) -> None:
         """Other threads or tasks may still work on messages. librailgun gives up on them if it is
         asked for long, so that begins only when all loops have ended."""
         if not self._is_draining:
             return
-        caller = _failures.current_taker()
+        caller = await self._find_caller()
         own = [key for key, taker in self._at_work.copy().items() if taker is caller]
         for key in own:
             self._at_work.pop(key, None)

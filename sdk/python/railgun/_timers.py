@@ -41,7 +41,7 @@ class Cancelled:
 @final
 @dataclass(frozen=True)
 class NewTimer:
-    """Among the outputs of a commit: sets a timer, as `Stream.schedule` does."""
+    """A timer for `Stream.schedule_all` or a commit, with the arguments of `Stream.schedule`."""
     payload: Data
     _: KW_ONLY
     name: str | None = None
@@ -55,6 +55,7 @@ class NewTimer:
     headers: Headers | None = None
     priority: int = 0
     ttl: Seconds | None = None
+    replaces: bool = False
 
 
 @final
@@ -96,7 +97,8 @@ def parts_of(timer: NewTimer | CancelTimer) -> tuple[NewRecord, Mapping[str, obj
         raise UsageError(USAGE, "every is at least a second")
     after_ms = None if timer.after is None else delay_ms_of(timer.after)
     record = NewRecord(timer.payload, timer.key, timer.id, timer.headers,
-                       ttl_ms=ms_of("ttl", timer.ttl), priority=timer.priority)
+                       ttl_ms=ms_of("ttl", timer.ttl), replaces=timer.replaces,
+                       priority=timer.priority)
     return record, {"name": timer.name, "after_ms": after_ms, "every_ms": every_ms,
                     "at_us": None if timer.at is None else us_of(timer.at), "cron": timer.cron,
                     "zone": timer.zone}

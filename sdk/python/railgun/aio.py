@@ -13,7 +13,7 @@ import math
 import operator
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Literal
 
@@ -113,24 +113,44 @@ class Stream:
                        every: Seconds | None = None, cron: str | None = None,
                        zone: str | None = None, key: Data | None = None, id: Data | None = None,
                        headers: Headers | None = None, priority: int = 0,
-                       ttl: Seconds | None = None) -> Timer:
+                       ttl: Seconds | None = None, replaces: bool = False) -> Timer:
         """Publishes the record later, to a stream with `timers`. Returns when that is durable.
 
         `name`: a timer of this name that waits is replaced. Default: a random one.
         `after`, or `at` with a time zone: when it is due, or when a schedule begins.
         `every`, or `cron` such as "30 2 * * *" in `zone` (UTC): a schedule, which needs a name.
         `key`, `headers`, `priority` and, in a table, `ttl` are those of each run.
+        `replaces`: in a table, each run removes the earlier ones. Its key defaults to `name`.
         `id`: after TimeoutError, a call with the same one does not set the timer again."""
-        record, when = parts_of(NewTimer(
+        return (await self.schedule_all([NewTimer(
             payload, name=name, after=after, at=at, every=every, cron=cron, zone=zone, key=key,
-            id=id, headers=headers, priority=priority, ttl=ttl))
-        return timer_of(await self._session.call(_native.schedule, self._session.link, self.name,
-                                                 (record,), when))
+            id=id, headers=headers, priority=priority, ttl=ttl, replaces=replaces)]))[0]
+
+    async def schedule_all(self, timers: Iterable[NewTimer]) -> list[Timer]:
+        """Like `schedule`, for any number of timers. After an error, some of them may be set."""
+        parts = []
+        for timer in timers:
+            if not isinstance(timer, NewTimer):
+                raise TypeError(f"each timer must be a NewTimer, not {type(timer)}")
+            parts.append(parts_of(timer))
+        if not parts:
+            return []
+        records, whens = zip(*parts)
+        return list(map(timer_of, await self._session.call(_native.schedule, self._session.link,
+                                                           self.name, records, whens)))
 
     async def cancel(self, name: str) -> Cancelled:
         """Cancels a timer or a schedule. Raises NotFoundError if it has fired, or was never set."""
         session = self._session
         return Cancelled(await session.call(_native.cancel_timer, session.link, self.name, name))
+
+    async def revoke(self, name: str) -> int:
+        """Cancels the timer if it waits, and removes the records whose key is its name. So a job
+        with that key is not delivered even if it is due, but one that has begun goes on.
+
+        Returns the number of records. Raises NotFoundError if there was neither a timer nor a
+        record. Needs the right `manage`."""
+        return await self._session.call(_native.revoke_timer, self._session.link, self.name, name)
 
     async def timer(self, name: str) -> Timer:
         """Returns a timer that waits, with its record, or raises NotFoundError."""

@@ -145,3 +145,25 @@ def test_a_client_outlives_its_event_loop(stream: Stream) -> None:
     client = asyncio.run(aio.connect())
     assert [asyncio.run(client.stream(stream.name).publish("x")) for _ in range(2)] == [1, 2]
     asyncio.run(client.close())
+
+
+@pytest.mark.parametrize("shape", ["run", "pool", "loop"])
+def test_a_job_may_close_its_consumer_through_another_task(stream: Stream, shape: str) -> None:
+    async def main() -> None:
+        async with aio.connect() as client:
+            consumer = await client.stream(stream.name).consume("g")
+
+            async def job(_: railgun.Message) -> None:
+                consumer.drain()
+                await asyncio.gather(consumer.close())
+                closed.append(True)
+            if shape == "loop":
+                async for message in consumer:
+                    await job(message)
+            else:
+                await consumer.run(job, concurrency=2 if shape == "pool" else 1)
+            while not closed:
+                await asyncio.sleep(0.01)
+    closed: list[bool] = []
+    stream.publish("last")
+    asyncio.run(asyncio.wait_for(main(), WAIT))

@@ -4,8 +4,9 @@ import threading
 from datetime import datetime, timedelta, timezone
 
 import pytest
+from conftest import WAIT
 
-from railgun import Client, Message, NewRecord, NewTimer, UsageError
+from railgun import Client, Message, NewRecord, NewTimer, NotFoundError, UsageError
 
 
 def test_a_date_needs_a_zone(client: Client) -> None:
@@ -28,6 +29,48 @@ def test_a_negative_delay_is_due_at_once(client: Client) -> None:
         jobs.schedule("x", after=float("nan"))
     with jobs.consume("g") as consumer:
         assert [next(consumer).text for _ in range(2)] == ["x", "x"]
+
+
+def test_many_timers_are_set_in_one_call(client: Client) -> None:
+    jobs = client.ensure_stream("many", timers=True)
+    names = [f"cart.{number}" for number in range(2500)]
+    timers = jobs.schedule_all(NewTimer("x" * 300, name=name, after=3600) for name in names)
+    assert [(each.name, each.change) for each in timers] == [(name, "created") for name in names]
+    assert len(jobs.timers()) == len(names) and not jobs.schedule_all([])
+
+
+def test_a_due_job_can_be_revoked(client: Client) -> None:
+    jobs = client.ensure_stream("revoked", timers=True)
+    jobs.schedule("waits", name="a", key="a", after=3600)
+    jobs.schedule_all(NewTimer(name, name=name, key=name, after=0) for name in "bc")
+    with jobs.read(follow=True, timeout=WAIT) as reader:
+        assert [next(reader).text for _ in range(2)] == ["b", "c"]
+    assert (jobs.revoke("a"), jobs.revoke("b")) == (0, 1)
+    with pytest.raises(NotFoundError):
+        jobs.revoke("b")
+    assert [each.text for each in jobs.read()] == ["c"] and not jobs.timers()
+
+
+def test_runs_that_replace_each_other_do_not_pile_up(client: Client) -> None:
+    jobs = client.ensure_stream("latest", timers=True, table=True, per_key=0)
+    jobs.ensure_group("g")
+    jobs.publish_batch(["plain", NewRecord("keyed", key="k"), NewRecord("keyed", key="k")])
+    jobs.schedule("sweep", name="sweeper", every=1, after=0, replaces=True)
+    with jobs.watch(key="sweeper", timeout=WAIT) as reader:
+        assert len({next(reader).offset for _ in range(3)}) == 3
+    jobs.cancel("sweeper")
+    with jobs.consume("g", timeout=WAIT) as consumer:
+        assert [next(consumer).text for _ in range(4)] == ["plain", "keyed", "keyed", "sweep"]
+        assert consumer.receive(0.1) is None
+
+
+def test_a_timer_and_its_stream_share_their_message_ids(client: Client) -> None:
+    jobs = client.ensure_stream("invoices", timers=True)
+    jobs.publish("invoice 7", id="7")
+    jobs.schedule_all([NewTimer(f"invoice {id}", id=id, after=0) for id in "78"])
+    with jobs.read(follow=True, timeout=WAIT) as reader:
+        assert [next(reader).text for _ in range(2)] == ["invoice 7", "invoice 8"]
+    assert jobs.publish("invoice 8", id="8") == 2
 
 
 def test_an_output_may_be_a_single_timer(client: Client) -> None:

@@ -82,6 +82,22 @@ TEST(with_a_star_in_day_or_weekday_both_must_match)
     check_refused("0 0 30 2 */2", "", ERR_BAD_FORMAT, "has no day");
 }
 
+TEST(a_weekday_may_name_its_week_of_the_month)
+{
+    check_runs("0 0 * * MON#1", "", "2030-01-07T00:00Z 2030-02-04T00:00Z 2030-03-04T00:00Z");
+    check_runs("0 0 * * fri#L,0#2", "", "2030-01-13T00:00Z 2030-01-25T00:00Z 2030-02-10T00:00Z");
+    check_runs("0 0 * FEB MON#5", "", "2016-02-29T00:00Z 2044-02-29T00:00Z");
+}
+
+TEST(a_range_may_wrap_around)
+{
+    check_runs("0 22-2/2 * * *", "",
+               "2030-01-01T22:00Z 2030-01-02T00:00Z 2030-01-02T02:00Z 2030-01-02T22:00Z");
+    check_runs("0 0 * * SAT-MON", "",
+               "2030-01-05T00:00Z 2030-01-06T00:00Z 2030-01-07T00:00Z 2030-01-12T00:00Z");
+    check_runs("0 0 1 DEC-JAN *", "", "2030-12-01T00:00Z 2031-01-01T00:00Z 2031-12-01T00:00Z");
+}
+
 TEST(irish_clocks_change_after_2038_as_before)
 {
     check_runs("0 9 1 1,7 *", "Europe/Dublin",
@@ -136,7 +152,10 @@ TEST(an_error_names_the_field_and_gives_an_example)
                                            {"0 12 * * ? *", "is a year"},
                                            {"0 12 ? * 2 *", "is a year"},
                                            {"0 24 * * *", "the hour"},
-                                           {"0 22-2 * * *", "the hour"},
+                                           {"0 0 * * MON#6", "the weekday"},
+                                           {"0 0 * * MON#0", "the weekday"},
+                                           {"0 0 * * MON-FRI#1", "the weekday"},
+                                           {"0 0 */31 * MON#5", "the day must be *"},
                                            {"0 0 0 * *", "the day"},
                                            {"0 0 * MON *", "the month"},
                                            {"0 0 * * 8", "the weekday"},

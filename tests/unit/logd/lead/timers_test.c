@@ -273,7 +273,7 @@ TEST(timers_become_ordinary_records)
     struct record_view run = run_at(1);
     ck_assert(span_is(run.key, "k") && run.priority == 7 && run.has_ttl_ms);
     ck_assert(!run.has_timer && !run.has_not_before_us && run.headers.count == 2);
-    expect_words(run.id, "timer-");
+    ck_assert(span_is(run.id, "mine"));
     expect_words(header_of(run, "railgun-due"), "2023-11-14T22:13:21Z");
 }
 
@@ -362,6 +362,7 @@ TEST(timers_that_are_wrong_are_refused_with_the_reason)
     expect_refusal(SEND("a", TIMER(.cron = span_of("61 * * * *"))), "minute");
     expect_refusal(SEND("a", TIMER(.cron = span_of("@daily"), .zone = span_of("Mars/Base"))),
                    "zone");
+    expect_refusal(SEND("a", TIMER(.cron = span_of("0 0 12 ? * 2-6"))), "by name");
     ck_assert_uint_eq(LED->next_offset, 1);
 }
 
@@ -563,6 +564,37 @@ TEST(timers_wait_for_room_on_the_disk_and_schedules_for_the_quota)
     FIRED("c");
 }
 
+TEST(timers_that_are_set_unchanged_need_no_room)
+{
+    begin();
+    SET("a", EVERY(60), .payload = span_of("1"));
+    SET("b", TIMER(.key = span_of("k")), .not_before_us = AT(100));
+    rig.is_full = true;
+    IS(SET("a", EVERY(60), .payload = span_of("1"), .id = span_of("x")), UNCHANGED);
+    IS(SET("b", TIMER(.key = span_of("k")), .not_before_us = AT(100)), UNCHANGED);
+    answer_of(SEND("a", EVERY(60), .payload = span_of("2")), ERR_STORAGE_FULL);
+    answer_of(SEND("b", TIMER(.key = span_of("k")), .not_before_us = AT(101)), ERR_STORAGE_FULL);
+    ck_assert_uint_eq(LED->next_offset, 3);
+}
+
+TEST(timers_give_way_only_to_a_newer_namesake)
+{
+    LOCAL_BUF(batch);
+    begin();
+    SET("a", AFTER(10));
+    pass(2);
+    SET("b", AFTER(10));
+    for (const char *const *name = (const char *[]){"a", "b", "c", NULL}; *name != NULL; name++) {
+        PUT(&batch, *name, .is_null = true, TIMER(.start_us = AT(1)));
+    }
+    for (unsigned stored = 2; stored-- != 0;) {
+        struct span answer = answer_of(publish(RIG_STREAM, buf_span(&batch)), 0);
+        ck_assert_uint_eq(publish_ok_view(answer).count, stored);
+    }
+    pass(20);
+    FIRED("b");
+}
+
 TEST(timers_are_still_while_their_table_is_freezing_or_a_copy)
 {
     begin();
@@ -636,10 +668,10 @@ TEST(timers_that_cannot_be_understood_are_kept_and_reported)
     PUT(&batch, "z", TIMER(.cron = span_of("@daily"), .zone = span_of("Mars/Base")));
     answer_of(forward(buf_span(&batch)), 0);
     pass(5);
-    FIRED("a");
-    expect_words(timers_state(LED).held, "Mars/Base");
+    FIRED("ba");
+    expect_words(timers_state(LED).held, "lacks time zones such as 'Mars/Base'");
     told(CANCEL("z"));
-    pass(1);
+    pass(5);
     FIRED("b");
     expect_words(timers_state(LED).held, "offset 3");
     told(CANCEL("x"));
