@@ -24,6 +24,7 @@ void raftd_on_up(void *ud, struct bus_link *link)
         membership_greet(((struct raftd *) ud)->membership, link);
         membership_on_session(((struct raftd *) ud)->membership, bus_link_node(link), 0);
     }
+    membership_share_addresses(((struct raftd *) ud)->membership);
     authorities_on_up(((struct raftd *) ud)->authorities, link);
     claim_on_up(((struct raftd *) ud)->claim, link);
     survey_on_up(((struct raftd *) ud)->survey, link);

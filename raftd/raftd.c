@@ -25,6 +25,7 @@
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
 #include "raftd/cluster/authorities.h"
+#include "raftd/cluster/belonging.h"
 #include "raftd/store/object_store.h"
 #include "raftd/gauges.h"
 #include "raftd/cluster/generation.h"
@@ -156,6 +157,26 @@ static int raftd_read_identity(struct raftd *self)
     return error;
 }
 
+/* Returns cluster.id, or nil if it is not set. */
+static struct uuid raftd_wanted_cluster(const struct raftd_conf *conf)
+{
+    struct uuid id;
+    return uuid_parse(span_of(conf->cluster_id), &id) == 0 ? id : (struct uuid){0};
+}
+
+static void raftd_open_belonging(struct raftd *self)
+{
+    const struct belonging_options options = {
+        .raftd = self,
+        .loop = daemon_loop(self->context),
+        .secret = self->secret,
+        .seeds = self->conf->cluster_seeds,
+        .cluster_port = (uint16_t) self->conf->cluster_port,
+        .cluster = raftd_wanted_cluster(self->conf),
+    };
+    self->belonging = belonging_new(self->owner, &options);
+}
+
 static int raftd_open_membership(struct raftd *self)
 {
     self->joining = joining_new(self->owner, self, daemon_loop(self->context),
@@ -262,6 +283,7 @@ static int raftd_open(struct raftd *self)
         return error;
     }
     catch_up_begin(claim_catch_up(self->claim));
+    raftd_open_belonging(self);
     /* After the reconciler, which must still exist when the survey ends. */
     self->survey = survey_new(self->owner, self, self->context);
     gauges_add(daemon_metrics(self->context), self);
@@ -313,34 +335,39 @@ static void raftd_on_formed(void *ud)
 static int raftd_enter(struct raftd *self)
 {
     const struct raftd_conf *conf = self->conf;
+    const struct enter_options entry = {.data_dir = conf->daemon.data_dir,
+                                        .token = conf->cluster_join_token,
+                                        .advertise = conf->cluster_advertise,
+                                        .machine = conf->cluster_machine,
+                                        .cluster_port = (uint16_t) conf->cluster_port,
+                                        .cluster = raftd_wanted_cluster(conf)};
+    LOCAL_BUF(signs);
+    int error = secret_read(conf->cluster_secret_file, self->secret);
+    error = error != 0 ? error : enter_cluster(&entry);
+    if (error != 0 || !admission_is_new(entry.data_dir)) {
+        return error != 0 ? error : raftd_begin(self);
+    }
+    enter_find_signs(&entry, conf->daemon.run_dir, conf->cluster_reminder_dir, &signs);
+    if (conf->cluster_seeds[0] == '\0') {
+        error = enter_check_new(entry.data_dir, buf_text(&signs));
+        return error != 0 ? error : raftd_begin(self);
+    }
     const struct forming_options options = {
         .loop = daemon_loop(self->context),
         .secret = self->secret,
-        .data_dir = conf->daemon.data_dir,
+        .data_dir = entry.data_dir,
         .seeds = conf->cluster_seeds,
-        .advertise = conf->cluster_advertise,
-        .machine = conf->cluster_machine,
-        .cluster_port = (uint16_t) conf->cluster_port,
+        .advertise = entry.advertise,
+        .machine = entry.machine,
+        .cluster_port = entry.cluster_port,
         .expect = conf->cluster_expect,
+        .cluster = entry.cluster,
+        .signs = buf_text(&signs),
         .on_wait = raftd_on_wait,
         .on_done = raftd_on_formed,
         .ud = self,
     };
-    int error = secret_read(conf->cluster_secret_file, self->secret);
-    error = error != 0
-                ? error
-                : enter_cluster(&(struct enter_options){.data_dir = options.data_dir,
-                                                        .token = conf->cluster_join_token,
-                                                        .advertise = options.advertise,
-                                                        .machine = options.machine,
-                                                        .cluster_port = options.cluster_port});
-    if (error == 0 && admission_is_new(options.data_dir)) {
-        if (conf->cluster_seeds[0] != '\0') {
-            return forming_open(&options, &self->forming);
-        }
-        error = enter_check_new(options.data_dir, conf->daemon.run_dir, conf->cluster_reminder_dir);
-    }
-    return error != 0 ? error : raftd_begin(self);
+    return forming_open(&options, &self->forming);
 }
 
 /* Without a folder for the notes, whoever starts raftd looks after the disk, as `up` does. */

@@ -54,6 +54,10 @@ static const struct conf_key raftd_keys[] = {
     KEY("cluster.expect", CONF_NUMBER, cluster_expect, "3", 1, SEEDS_MAX, false,
         "How many empty nodes must see each other before one of them founds the cluster. Give the "
         "number of nodes that you start with."),
+    KEY("cluster.id", CONF_STRING, cluster_id, "", 0, UUID_TEXT_SIZE - 1, false,
+        "The ID of the cluster, once it exists: the file cluster-id in data_dir has it. A node "
+        "without data then joins only that cluster, and never founds one. A node with the data of "
+        "another cluster is not ready."),
     KEY("cluster.secret_file", CONF_STRING, cluster_secret_file, "", 0, 4000, false,
         "A file with at least 32 random characters, the same on all nodes. Who has it can join "
         "the cluster."),
@@ -74,6 +78,12 @@ int settings_check(const void *values, struct buf *problem)
 {
     const struct raftd_conf *conf = values;
     struct seeds seeds;
+    struct uuid id;
+    if (conf->cluster_id[0] != '\0' &&
+        (uuid_parse(span_of(conf->cluster_id), &id) != 0 || uuid_is_nil(&id))) {
+        buf_append_text(problem, "cluster.id: must be the UUID from the file cluster-id of a node");
+        return ERR_BAD_CONFIG;
+    }
     if (!cluster_zone_is_valid(conf->cluster_zone)) {
         buf_append_text(problem, "cluster.zone: only letters, digits, '.', '_' and '-'");
         return ERR_BAD_CONFIG;

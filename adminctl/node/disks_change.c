@@ -341,7 +341,9 @@ static int replace(struct disks *self, struct disk *disk, const char *path)
         ctl_note("%s gets a new node. If `adminctl node ls` still shows the old one, remove it",
                  path);
     } else if (old != 0) {
-        ctl_note("%s gets a new node. Remove the old one: adminctl node remove %u", path, old);
+        ctl_note("%s gets a new node, which replaces the old one. If that stays in `adminctl node "
+                 "ls`: adminctl node remove %u",
+                 path, old);
     }
     return 0;
 }

@@ -171,6 +171,18 @@ int bus_know_node(struct bus *self, const struct bus_node *node)
     return 0;
 }
 
+/* A pod gets another address at each start. Each old one would cost a connection's time limit in
+ * every round of attempts. */
+static void forget_likely(struct bus_known *known, const char *host, uint16_t port)
+{
+    for (unsigned i = 1; i < known->address_count; i++) {
+        if (known->addresses[i].is_likely && !address_is(&known->addresses[i], host, port)) {
+            known->addresses[i] = known->addresses[--known->address_count];
+            return;
+        }
+    }
+}
+
 void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint16_t cluster_port,
                          bool is_likely)
 {
@@ -180,6 +192,9 @@ void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint
     }
     uint16_t port = cluster_port != 0 ? cluster_port : known->addresses[0].cluster_port;
     unsigned at = 0;
+    if (is_likely) {
+        forget_likely(known, host, port);
+    }
     while (at < known->address_count && !address_is(&known->addresses[at], host, port)) {
         at++;
     }
@@ -190,6 +205,7 @@ void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint
     }
     if (at == known->address_count) {
         known->addresses[known->address_count++] = address_make(host, port);
+        known->addresses[at].is_likely = is_likely;
     }
     LIST_EACH (struct bus_peer, peer, &self->peers, node) {
         bool is_under_way = peer->sm.state == BUS_PEER_UP || peer->sm.state == BUS_PEER_GREETING ||

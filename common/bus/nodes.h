@@ -54,7 +54,7 @@ uint32_t bus_own_node(const struct bus *self); /* 0: no identity */
 
 /* A known node may be at this address, too: it is tried when the node's own address fails. A wrong
  * one does no harm, because only the node has its key. `cluster_port` 0: as known. `is_likely`: try
- * it at once. Suggestions end when the node gets a new address. */
+ * it at once, and forget the last likely one. Suggestions end when the node gets a new address. */
 void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint16_t cluster_port,
                          bool is_likely);
 /* If the other node has opened this session, suggest the address from which it came. */

@@ -91,6 +91,7 @@ struct bus_path {
 struct bus_address {
     char host[RESOLVE_HOST_MAX + 1];
     uint16_t cluster_port;
+    bool is_likely; /* see bus_suggest_address; true for at most one address of a node */
 };
 
 /* Another node of the cluster that this process knows. */

@@ -24,6 +24,9 @@
 enum {
     CONNECT_MS = 2000,
     TRIES = 3, /* tries for each node, because it may close the connection before it answers */
+    /* A member that had this address and has lost its power seems to run for some seconds more. */
+    TAKEN_TRIES = 5,
+    TAKEN_PAUSE_MS = 1000,
 };
 
 /* --- the network --- */
@@ -203,6 +206,10 @@ int admission_key(const char *data_dir, uint8_t ret_public[CLUSTER_KEY_SIZE])
 
 const char *admission_reason(int error)
 {
+    if (error == ERR_DIFFERS) {
+        return "a running node of the cluster has the same address and port: stop that node, or "
+               "give this one another cluster.advertise or cluster.port";
+    }
     return error == ERR_QUOTA
                ? "the cluster has as many nodes as it can: remove those that are gone "
                  "with `adminctl node remove N`"
@@ -220,6 +227,10 @@ int admission_ask(const char *data_dir, const struct invitation *invitation, uin
     LOCAL_FD(dir_fd, fs_open_dir(data_dir));
     int error = dir_fd < 0 ? dir_fd : choose_keys(dir_fd, &identity);
     if (error == 0) {
+        error = ask_cluster(invitation, advertise, &identity, place);
+    }
+    for (int i = 0; i < TAKEN_TRIES && error == ERR_DIFFERS; i++) {
+        (void) poll(NULL, 0, TAKEN_PAUSE_MS); /* a signal only shortens the pause */
         error = ask_cluster(invitation, advertise, &identity, place);
     }
     if (error == 0) {

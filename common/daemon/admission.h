@@ -16,7 +16,8 @@
 int admission_ask(const char *data_dir, const struct invitation *invitation, uint16_t cluster_port,
                   const char *advertise, const char *machine, struct buf *place);
 
-/* Why a cluster did not admit this machine. If it is full or too old, also what to do. */
+/* Why a cluster did not admit this machine. If it is full or too old, or if the machine's address
+ * is taken, also what to do. */
 const char *admission_reason(int error);
 
 /* The public key that this machine will have when it joins. The first call makes it, later calls

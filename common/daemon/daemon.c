@@ -24,6 +24,7 @@
 #include "common/daemon/long_turns.h"
 #include "common/daemon/mesh_metrics.h"
 #include "common/daemon/monitor.h"
+#include "common/daemon/nodes.h"
 #include "common/daemon/report.h"
 #include "common/daemon/status.h"
 #include "common/daemon/waiting.h"
@@ -501,6 +502,8 @@ static void daemon_on_message(void *ud, struct bus_link *link, struct bus_messag
         daemon_answer_report(self, message);
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_HEALTH_READINESS && !message->is_request) {
         daemon_set_readiness(self, message->meta);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_ADDRESSES && !message->is_request) {
+        nodes_suggest(self->bus, message->meta, true);
     } else if (self->program->handlers.on_message != NULL) {
         self->program->handlers.on_message(self->self, link, message);
     } else if (message->is_request) {
@@ -517,7 +520,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     metrics_put(out, "railgun_rss_bytes", daemon_rss_bytes(), "Resident memory of the process.");
     metrics_put(out, "railgun_start_time_seconds", self->started_real_s,
                 "When the daemon started: seconds since 1970.");
-    metrics_put(out, "railgun_ready", self->sm.state == DAEMON_READY,
+    metrics_put(out, "railgun_ready",
+                self->sm.state == DAEMON_READY && monitor_obstacle(self->monitor) == NULL,
                 "1 if the daemon is ready, as /readyz says; otherwise 0.");
     metrics_put(out, "railgun_bus_sent_total", bus.sent, "Messages sent to other daemons.");
     metrics_put(out, "railgun_bus_received_total", bus.received,

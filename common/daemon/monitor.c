@@ -24,9 +24,8 @@ struct monitor {
     void (*read_status)(void *ud, struct daemon_status *ret_status);
     void (*put_metrics)(void *ud, struct buf *out);
     void *ud;
-    bool is_catching_up;
+    struct buf readiness; /* the last one from raftd */
     bool has_caught_up;
-    bool is_removed;
 };
 
 static void monitor_metrics(void *ud, struct http_request *request)
@@ -53,10 +52,12 @@ static void monitor_ready(void *ud, struct http_request *request)
     struct daemon_status status;
     LOCAL_BUF(text);
     self->read_status(self->ud, &status);
-    if (strcmp(status.state, "ready") == 0 && (self->is_removed || self->is_catching_up)) {
-        status.state = self->is_removed ? "removed" : "starting";
-        status.detail = self->is_removed ? "this node was removed from its cluster"
-                                         : "this node is catching up on its streams";
+    LOCAL_BUF(why);
+    const char *obstacle = monitor_obstacle(self);
+    if (strcmp(status.state, "ready") == 0 && obstacle != NULL) {
+        buf_append(&why, readiness_view(buf_span(&self->readiness)).detail);
+        status.state = obstacle;
+        status.detail = buf_text(&why);
     }
     bool is_ready = strcmp(status.state, "ready") == 0;
     if (is_ready && status.detail[0] != '\0' && !http_is_admitted(request)) {
@@ -81,9 +82,20 @@ void monitor_set_readiness(struct monitor *self, struct span readiness)
 {
     if (self != NULL) { /* a restart of raftd alone does not take the node out of service */
         self->has_caught_up |= !readiness_view(readiness).catching_up;
-        self->is_catching_up = !self->has_caught_up;
-        self->is_removed = readiness_view(readiness).removed;
+        buf_set(&self->readiness, readiness);
     }
+}
+
+const char *monitor_obstacle(const struct monitor *self)
+{
+    if (self == NULL) {
+        return NULL;
+    }
+    struct readiness_view readiness = readiness_view(buf_span(&self->readiness));
+    return readiness.removed                               ? "removed"
+           : readiness.stray                               ? "waiting"
+           : readiness.catching_up && !self->has_caught_up ? "starting"
+                                                           : NULL;
 }
 
 static struct http *monitor_listen(const struct monitor_options *options)
@@ -134,6 +146,7 @@ void monitor_close(struct monitor **self)
 {
     if (*self != NULL) {
         http_close(&(*self)->http);
+        buf_release(&(*self)->readiness);
         MEM_FREE(*self);
     }
 }

@@ -23,8 +23,10 @@ struct monitor *monitor_open(const struct monitor_options *options);
 void monitor_close(struct monitor **self);             /* accepts NULL */
 struct http *monitor_http(const struct monitor *self); /* returns NULL if `self` is NULL */
 
-/* Take a Readiness (report.proto) from raftd. While the node is removed, or until it has caught up
- * for the first time, /readyz answers 503 although the daemon is ready. Accepts NULL. */
+/* Take a Readiness (report.proto) from raftd. While the node is removed or apart from its cluster,
+ * or until it has caught up for the first time, /readyz answers 503 although the daemon is ready. Accepts NULL. */
 void monitor_set_readiness(struct monitor *self, struct span readiness);
+/* The state that /readyz shows for such a reason; NULL: there is none. Accepts NULL. */
+const char *monitor_obstacle(const struct monitor *self);
 
 #endif

@@ -4,9 +4,11 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/bus/mesh.h"
 #include "common/run/log.h"
 #include "common/run/small_file.h"
+#include "common/wire/addresses.view.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/mode.h"
 
@@ -107,4 +109,14 @@ void nodes_learn(struct bus *bus, struct span changes)
     nodes_tell(bus, &identity, table);
     nodes_tell_mesh(bus, table);
     mem_free(table);
+}
+
+void nodes_suggest(struct bus *bus, struct span addresses, bool is_likely)
+{
+    VIEW_EACH (node_address, address, node_addresses_view(addresses).nodes) {
+        char host[CLUSTER_HOST_SIZE];
+        if (address.port <= UINT16_MAX && str_copy(host, sizeof(host), address.host) == 0) {
+            bus_suggest_address(bus, address.node, host, (uint16_t) address.port, is_likely);
+        }
+    }
 }

@@ -23,4 +23,7 @@ void nodes_tell(struct bus *bus, const struct cluster_identity *identity,
  * the mesh. For daemons that watch the catalogue. */
 void nodes_learn(struct bus *bus, struct span changes);
 
+/* Suggest the addresses of a NodeAddresses (addresses.proto), as with bus_suggest_address. */
+void nodes_suggest(struct bus *bus, struct span addresses, bool is_likely);
+
 #endif

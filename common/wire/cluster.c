@@ -26,6 +26,19 @@ static bool text_read(const char *text, char *out, size_t capacity)
     return text != NULL && str_copy(out, capacity, span_of(text)) == 0;
 }
 
+static const uint32_t DOWN_REPLACED = UINT32_C(1) << 31;
+
+uint32_t cluster_down_pack(uint32_t down_s, bool is_replaced)
+{
+    return (down_s & ~DOWN_REPLACED) | (is_replaced ? DOWN_REPLACED : 0);
+}
+
+void cluster_down_unpack(uint32_t packed, struct cluster_node *node)
+{
+    node->down_s = packed & ~DOWN_REPLACED;
+    node->is_replaced = (packed & DOWN_REPLACED) != 0;
+}
+
 int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster_node *ret_node)
 {
     struct cluster_node node = {0};
@@ -54,7 +67,7 @@ int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster
     node.node = message->node;
     node.port = (uint16_t) message->cluster_port;
     node.joined_us = message->joined_us;
-    node.down_s = message->down_s;
+    cluster_down_unpack(message->down_s, &node);
     node.is_removing = message->removing;
     node.incarnation = message->incarnation;
     node.drained = message->drained;
@@ -78,7 +91,8 @@ void cluster_node_write(const struct cluster_node *self, struct buf *out)
     VIEW_WRITE(out, cluster_node, WITH(public_key, span_make(self->public_key, CLUSTER_KEY_SIZE)),
                WITH(name, span_of(self->name)), WITH(host, span_of(self->host)),
                WITH(cluster_port, self->port), WITH(joined_us, self->joined_us));
-    VIEW_WRITE(out, cluster_node, .zone = span_of(self->zone), .down_s = self->down_s,
+    VIEW_WRITE(out, cluster_node, .zone = span_of(self->zone),
+               .down_s = cluster_down_pack(self->down_s, self->is_replaced),
                .removing = self->is_removing, .machine = span_of(self->machine));
     VIEW_WRITE(out, cluster_node, .incarnation = self->incarnation,
                .disk = uuid_is_nil(&self->disk) ? span_of("") : uuid_span(&self->disk),

@@ -34,6 +34,7 @@ struct cluster_node {
     char zone[CLUSTER_ZONE_SIZE];       /* empty: it has none */
     char machine[CLUSTER_MACHINE_SIZE]; /* empty: the node is its own machine */
     uint32_t down_s;                    /* how long it was down since it was last up for a while */
+    bool is_replaced;                   /* another node has joined at its address */
     bool is_removing;                   /* it is being emptied, and is removed afterwards */
     uint32_t mesh; /* its mesh number: the lowest that was free when it joined */
     uint16_t port;
@@ -89,7 +90,12 @@ struct Railgun__ClusterNode;
 int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster_node *ret_node);
 int cluster_node_read(struct span message, struct cluster_node *ret_node);
 void cluster_node_write(const struct cluster_node *self, struct buf *out);
-/* Are all fields the same, except the time of joining, `drained`, `down_s` and `is_removing`? */
+/* ClusterNode.down_s holds both values. To older releases, a replaced node has been down for so
+ * long that they replace and remove it, too. */
+uint32_t cluster_down_pack(uint32_t down_s, bool is_replaced);
+void cluster_down_unpack(uint32_t packed, struct cluster_node *node);
+/* Are all fields the same, except the time of joining, `drained`, `down_s`, `is_replaced` and
+ * `is_removing`? */
 bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node *b);
 
 /* Has a zone at most 63 letters, digits and ._- ? */

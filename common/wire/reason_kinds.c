@@ -5,6 +5,10 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_REMOVED] = {"removed", false,
                         "stop this node; to return, it joins with a new folder: adminctl up "
                         "--join TOKEN"},
+    [REASON_OTHER_CLUSTER] = {"other_cluster", false,
+                              "correct cluster.id or cluster.seeds. If a second cluster was "
+                              "founded by mistake, export its streams, and start its nodes with "
+                              "empty disks"},
     [REASON_NO_CATALOG_LEADER] = {"no_catalog_leader", true,
                                   "ask the other nodes, too: this one may be cut off. Start the "
                                   "voters that are down, and check the network between "
@@ -17,6 +21,10 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_NODE_DOWN] = {"node_down", false,
                           "start it, and check the network; if it is lost for good: adminctl node "
                           "remove #"},
+    [REASON_NODE_REPLACED] = {"node_replaced", true,
+                              "wait: adminctl cluster plan shows the copies. A stream without a "
+                              "leader needs the old disk. If that is lost: adminctl node remove # "
+                              "--accept-loss, then adminctl stream repair --all"},
     [REASON_DAEMON_DOWN] = {"daemon_down", true,
                             "read its log on node #, and start it; if it hangs, check the disk, "
                             "then end its process: adminctl doctor on that node shows the pid"},

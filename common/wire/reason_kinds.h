@@ -7,10 +7,12 @@
 /* Causes come before their effects: this is the order in which people see them. */
 enum reason_kind {
     REASON_REMOVED,
+    REASON_OTHER_CLUSTER,
     REASON_NO_CATALOG_LEADER,
     REASON_RECOVERY_OPEN,
     REASON_OLD_LEVEL,
     REASON_NODE_DOWN,
+    REASON_NODE_REPLACED,
     REASON_DAEMON_DOWN,
     REASON_DAEMON_NOT_READY,
     REASON_LINK_CUT,

@@ -227,15 +227,12 @@ static bool share_machine(const struct regroup *self, struct raft_id a, struct r
 
 /* The voter that must leave in the same step in which this learner begins to vote; or none. With
  * both as voters, the loss of one machine could take the majority. It is the one on the learner's
- * machine, or else one that does not answer: a node that was removed has no machine any more. */
+ * machine, or else one that does not answer: beside such a voter, the loss of the learner would. */
 static struct raft_id predecessor(const struct change *self, const struct replica *replica,
                                   const struct raft_members *now, struct raft_id learner)
 {
     struct raft_members unwanted = without(now, &self->placed.wanted);
     struct raft_id silent = {0, 0};
-    if (hash64_get(self->regroup->machines, learner.node) == NULL) {
-        return silent;
-    }
     for (unsigned i = 0; i < unwanted.count; i++) {
         struct raft_id id = unwanted.member[i].id;
         if (share_machine(self->regroup, id, learner)) {

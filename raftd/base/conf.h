@@ -21,6 +21,7 @@ struct raftd_conf {
     char *cluster_seeds;
     char *cluster_peers;
     uint64_t cluster_expect;
+    char *cluster_id;
     char *cluster_secret_file;
     char *cluster_reminder_dir;
 };

@@ -28,6 +28,7 @@ struct raftd {
     struct reaper *reaper;
     struct room_maker *room_maker;
     struct reconciler *reconciler;
+    struct belonging *belonging;
     struct joining *joining;
     struct membership *membership;
     struct leader *leader;

@@ -122,6 +122,11 @@ struct membership *raftd_membership(const struct raftd *self)
     return self->membership;
 }
 
+const struct belonging *raftd_belonging(const struct raftd *self)
+{
+    return self->belonging;
+}
+
 struct joining *raftd_joining(const struct raftd *self)
 {
     return self->joining;

@@ -16,6 +16,7 @@
 #include "raftd/catalog/watch.h"
 
 struct authorities;
+struct belonging;
 struct changes;
 struct claim;
 struct generation;
@@ -79,6 +80,7 @@ bool raftd_votes(const struct raftd *self, uint32_t node);
 uint32_t raftd_incarnation(const struct raftd *self);
 
 struct membership *raftd_membership(const struct raftd *self);
+const struct belonging *raftd_belonging(const struct raftd *self);
 struct joining *raftd_joining(const struct raftd *self);
 struct quorum *raftd_quorum(const struct raftd *self);
 struct authorities *raftd_authorities(const struct raftd *self);

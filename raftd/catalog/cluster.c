@@ -199,6 +199,7 @@ static int put_node(struct cluster_table *table, const struct cluster_node *node
     }
     known->first_disk = first_disk;
     known->down_s = former.down_s;
+    known->is_replaced = former.is_replaced;
     known->is_removing = former.is_removing;
     known->drained = former.is_removing ? CLUSTER_DRAINED : known->drained;
     known->mesh = mesh;
@@ -264,7 +265,7 @@ static void set_down(struct cluster_table *table, const Railgun__ClusterCommand 
     for (size_t i = 0; i < message->n_down; i++) {
         struct cluster_node *node = node_of(table, message->down[i]->node);
         if (node != NULL) {
-            node->down_s = message->down[i]->down_s;
+            cluster_down_unpack(message->down[i]->down_s, node);
         }
     }
 }

@@ -16,6 +16,7 @@
 #include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "raftd/catalog/succession.h"
 #include "raftd/join/hosts.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/join/secret.h"
@@ -199,6 +200,48 @@ static uint32_t level_of(const Railgun__ClusterJoin *join)
     return join->has_level_with_machine ? join->level_with_machine : join->level;
 }
 
+static bool is_up(void *ud, uint32_t node)
+{
+    struct raftd *raftd = ud;
+    return node == raftd_node(raftd) || leader_link_to(raftd_bus(raftd), node) != NULL;
+}
+
+/* Returns false if the command cannot be proposed now. */
+static bool propose_marks(struct joining *self, const struct succession_marks *marks)
+{
+    Railgun__ClusterNode nodes[SUCCESSION_MARKS_MAX];
+    Railgun__ClusterNode *list[SUCCESSION_MARKS_MAX];
+    for (size_t i = 0; i < marks->count; i++) {
+        nodes[i] = (Railgun__ClusterNode){MESSAGE(cluster_node), WITH(node, marks->items[i].node),
+                                          WITH(down_s, marks->items[i].down_s)};
+        list[i] = &nodes[i];
+    }
+    /* Nobody has ticket 0: it only shows that the command is not applied yet. */
+    return marks->count == 0 ||
+           raftd_propose(self->raftd, RAFTD_CLUSTER_COMMAND(.n_down = marks->count, .down = list),
+                         0, span_of(JOINING_DOWN_KEY));
+}
+
+/* Mark the members whose place this node takes. The marks come before the join in the log, so that
+ * no failure leaves a successor without them. Marks without a successor have no effect. */
+static int claim_address(struct joining *self, const struct cluster_node *node)
+{
+    struct succession_marks marks;
+    if (!succession_join(table_of(self), node, is_up, self->raftd, &marks)) {
+        return ERR_DIFFERS;
+    }
+    return propose_marks(self, &marks) ? 0 : ERR_NO_QUORUM;
+}
+
+void joining_review(struct joining *self)
+{
+    struct succession_marks marks;
+    if (!raftd_is_pending(self->raftd, span_of(JOINING_DOWN_KEY))) {
+        succession_review(table_of(self), is_up, self->raftd, &marks);
+        (void) propose_marks(self, &marks); /* if this fails, the next review does it */
+    }
+}
+
 /* Wrong, expired and revoked tokens get the same answer. */
 static void decide(struct joining *self, uint64_t asker, bool is_passed, struct span question)
 {
@@ -224,6 +267,9 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
     if (error == 0 && catalog_find_key(raftd_catalog(self->raftd), node.public_key) == NULL &&
         table_of(self)->node_count >= CLUSTER_NODES_MAX) {
         error = ERR_QUOTA;
+    }
+    if (error == 0) {
+        error = claim_address(self, &node);
     }
     if (error == 0 && token == 0) {
         error = admit_secret(self, &token);

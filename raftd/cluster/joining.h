@@ -36,6 +36,12 @@ int joining_invite(struct joining *self, uint64_t ticket, uint64_t ttl_ms, uint3
 /* Move the text of the token to `out`. Returns false if this ticket asked for none. */
 bool joining_token(struct joining *self, uint64_t ticket, struct buf *out);
 
+/* The key of all commands that change ClusterNode.down_s. While one is pending, no other may be
+ * computed from the catalogue's old values. */
+#define JOINING_DOWN_KEY "plan"
+/* Let the leader correct the marks of replaced members (succession.h). */
+void joining_review(struct joining *self);
+
 /* Another node forwards the question of a machine. */
 void joining_ask(struct joining *self, const struct bus_message *message);
 /* A CATALOG_CLUSTER command was applied. */

@@ -269,6 +269,13 @@ static void on_look(struct wheel_timer *timer, void *ud)
     loop_timer_start(self->options.loop, timer, LOOK_MS);
 }
 
+void membership_share_addresses(struct membership *self)
+{
+    if (self != NULL) {
+        finder_share(self->finder);
+    }
+}
+
 void membership_give_addresses(const struct membership *self, uint64_t ticket)
 {
     finder_answer(self->finder, ticket);

@@ -59,6 +59,8 @@ void membership_set_client(struct membership *self, const char *address);
 void membership_set_gateways(struct membership *self, const char *nats, const char *websocket,
                              const char *kafka, const char *amqp);
 
+/* Any session has begun. Accepts NULL. */
+void membership_share_addresses(struct membership *self);
 /* Answer BUS_ADDRESSES. */
 void membership_give_addresses(const struct membership *self, uint64_t ticket);
 

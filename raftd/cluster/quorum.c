@@ -162,6 +162,22 @@ bool quorum_hand_over(struct quorum *self)
     return replica_leads(replica) && quorum_hand_over_to(self, &members, true);
 }
 
+/* A voter that follows also notes since when the other voters are down. Otherwise each election
+ * would begin their time anew. */
+static void quorum_time_voters(struct quorum *self, const struct cluster_table *nodes)
+{
+    if (!raftd_votes(self->raftd, raftd_node(self->raftd))) {
+        self->away.count = 0;
+        return;
+    }
+    for (size_t i = 0; i < nodes->node_count; i++) {
+        uint32_t node = nodes->nodes[i].node;
+        bool is_away = raftd_votes(self->raftd, node) && !quorum_is_up(self, node);
+        /* only a leader needs the state */
+        (void) voters_see(&self->away, node, !is_away, loop_now_ms(self->loop));
+    }
+}
+
 static void quorum_look_at_members(struct quorum *self, const struct cluster_table *nodes)
 {
     struct replica *replica = catalog_log_replica(self->log);
@@ -177,7 +193,7 @@ static void quorum_look_at_members(struct quorum *self, const struct cluster_tab
         return;
     }
     if (!replica_leads(replica)) {
-        self->away.count = 0;
+        quorum_time_voters(self, nodes);
         return;
     }
     leader_set(self->leader, 0, true); /* this is also needed after a failed hand-over */
@@ -195,6 +211,7 @@ static void quorum_look_at_members(struct quorum *self, const struct cluster_tab
         states[i] = voters_see(&self->away, node, bits_has(&up, node), loop_now_ms(self->loop));
     }
     bits_release(&up);
+    voters_give_up(nodes, self->away.lost_after_ms, states);
     voters_choose(nodes, &now, states, &target);
     const struct raft_member *member = raft_members_find(&target, own);
     if (quorum_is_drained(self, own.node)) {

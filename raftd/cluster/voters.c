@@ -1,7 +1,9 @@
 /* voters: see the header. Computes values, and changes nothing. */
 #include "raftd/cluster/voters.h"
 
+#include "common/base/search.h"
 #include "common/wire/machines.h"
+#include "raftd/catalog/succession.h"
 
 /* A learner that has a priority keeps its log when it restarts (catalog/log.h), because the group
  * may rely on it as a voter. So a node gets its priority before it becomes a voter, and loses it
@@ -75,6 +77,19 @@ enum voters_state voters_see(struct voters_away *self, uint32_t node, bool is_up
     return now_ms >= self->since_ms[at] + self->lost_after_ms ? VOTERS_LOST : VOTERS_DOWN;
 }
 
+void voters_give_up(const struct cluster_table *nodes, uint64_t after_ms, enum voters_state *states)
+{
+    for (size_t i = 0; i < nodes->node_count; i++) {
+        const struct cluster_node *successor = succession_successor(nodes, &nodes->nodes[i]);
+        bool is_succeeded = successor != NULL && successor->incarnation != 0 &&
+                            states[successor - nodes->nodes] == VOTERS_UP;
+        if (states[i] == VOTERS_DOWN &&
+            (is_succeeded || (uint64_t) nodes->nodes[i].down_s * 1000 >= after_ms)) {
+            states[i] = VOTERS_LOST;
+        }
+    }
+}
+
 bool voters_leave_others_out(const struct cluster_table *nodes)
 {
     return nodes->node_count > VOTERS;
@@ -90,6 +105,7 @@ struct choice {
     struct raft_members chosen;
     const struct cluster_node *nodes[VOTERS_MANY]; /* the chosen ones */
     unsigned down;                                 /* how many of them are not up */
+    uint32_t successors[RAFT_MEMBERS_MAX];         /* of the voters in `now`; 0: none */
 };
 
 /* The node with the lowest rank is chosen next. Returns UINT64_MAX if this one must not be. */
@@ -107,7 +123,8 @@ static uint64_t rank(const struct choice *self, const struct cluster_node *node,
     bool stops = state != VOTERS_UP && 2 * (self->down + 1) >= self->wanted;
     bool is_lost = state == VOTERS_LOST || stops;
     uint64_t unfit = is_lost ? 3 : self->is_open && node->drained != 0 ? 2 - votes_now : 0;
-    uint64_t change = votes_now ? state != VOTERS_UP : 3 - is_member;
+    bool is_next = is_member || search_u32(self->successors, self->now->count, node->node);
+    uint64_t change = votes_now ? state != VOTERS_UP : 3 - is_next;
     uint64_t neighbours = 0;
     uint64_t siblings = 0;
     for (unsigned i = 0; i < self->chosen.count; i++) {
@@ -162,6 +179,13 @@ void voters_choose(const struct cluster_table *nodes, const struct raft_members 
     choice.wanted = choice.is_open && count >= NODES_MANY ? VOTERS_MANY
                     : count >= VOTERS                     ? VOTERS
                                                           : 1;
+    for (unsigned i = 0; i < now->count; i++) {
+        const struct cluster_node *node = cluster_table_find(nodes, now->member[i].id.node);
+        const struct cluster_node *successor = node != NULL && votes(now, now->member[i].id)
+                                                   ? succession_successor(nodes, node)
+                                                   : NULL;
+        choice.successors[i] = successor != NULL ? successor->node : 0;
+    }
     choose(&choice, nodes, states);
     *ret_members = *now;
     for (unsigned i = 0; choice.is_open && i < now->count; i++) {

@@ -15,7 +15,7 @@ enum { VOTERS_AWAY_MS = 10 * 60 * 1000 };
 enum voters_state {
     VOTERS_UP,
     VOTERS_DOWN,
-    VOTERS_LOST, /* down for `lost_after_ms` */
+    VOTERS_LOST, /* down for `lost_after_ms`, or down with a successor that is up */
 };
 
 /* The nodes that are down, in no order. */
@@ -28,6 +28,11 @@ struct voters_away {
 
 /* Note whether a node is up, and return its state. Call it regularly for each node. */
 enum voters_state voters_see(struct voters_away *self, uint32_t node, bool is_up, uint64_t now_ms);
+
+/* Count a node that is down as lost if the catalogue says that it has been down for `after_ms`, or
+ * if its successor can take its vote. `states`: in the order of nodes->nodes. */
+void voters_give_up(const struct cluster_table *nodes, uint64_t after_ms,
+                    enum voters_state *states);
 
 /* Are there ordinary nodes, which are not in the group? */
 bool voters_leave_others_out(const struct cluster_table *nodes);

@@ -10,6 +10,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 #include "raftd/base/level.h"
+#include "raftd/catalog/succession.h"
 #include "raftd/health/half_done.h"
 #include "raftd/spec/push.h"
 
@@ -214,6 +215,11 @@ static void check_problems(struct decision *self, uint32_t node,
     if (cause.size != 0) {
         reasons_add(self->reasons, about(REASON_CERTIFICATE_UNUSABLE, node),
                     "node %" PRIu32 " cannot use its certificate: %.*s", node, TEXT(cause));
+    }
+    cause = daemon_report_why(daemon, RAILGUN__DAEMON_PROBLEM__KIND__OTHER_CLUSTER);
+    if (cause.size != 0) {
+        reasons_add(self->reasons, about(REASON_OTHER_CLUSTER, node), "node %" PRIu32 ": %.*s",
+                    node, TEXT(cause));
     }
     cause = daemon_report_why(daemon, RAILGUN__DAEMON_PROBLEM__KIND__ISSUER);
     if (cause.size != 0) {
@@ -447,9 +453,42 @@ static bool is_removing(const struct decision *self, uint32_t number)
     return node != NULL && node->is_removing;
 }
 
+static void hold_back(struct decision *self, uint32_t node)
+{
+    const struct report *report = reports_find(self->reports, node);
+    if (report != NULL) {
+        self->is_catching_up[report - self->reports->nodes] = true;
+    }
+}
+
+/* Returns true if a running successor explains why the node is down. */
+static bool check_succession(struct decision *self, const struct report *report)
+{
+    const struct catalog *catalog = self->input->catalog;
+    const struct cluster_node *node = cluster_table_find(catalog_nodes(catalog), report->node);
+    const struct cluster_node *successor =
+        node != NULL ? succession_successor(catalog_nodes(catalog), node) : NULL;
+    if (successor == NULL) {
+        return false;
+    }
+    hold_back(self, node->node); /* if it has returned, its own catalogue may not be current yet */
+    if (succession_awaited(catalog, &self->reports->voters, successor) != 0) {
+        hold_back(self, successor->node);
+    }
+    if (report->is_up || report->logd != REPORT_LOGD_DOWN ||
+        !is_up(self->reports, successor->node)) {
+        return false;
+    }
+    reasons_add(self->reasons, about(REASON_NODE_REPLACED, node->node),
+                "node %" PRIu32 " is down, and node %" PRIu32
+                " at the same address is taking over its vote and replicas",
+                node->node, successor->node);
+    return true;
+}
+
 static void check_node(struct decision *self, const struct report *report)
 {
-    if (!report->is_up) {
+    if (!check_succession(self, report) && !report->is_up) {
         check_silent_node(self, report);
     }
     struct daemon_report_view daemon;
@@ -514,13 +553,33 @@ static void add_replica(struct decision *self, const struct catalog_stream *stre
         reasons_add_stream(self->reasons, reason, "with too few replicas", stream->key);
         return;
     }
-    self->is_catching_up[report - self->reports->nodes] = true;
+    hold_back(self, node);
     if (report->logd == REPORT_LOGD_DOWN) {
         reasons_add_stream(self->reasons, about(REASON_REPLICA_MISSING, node),
                            "without the replica on", stream->key);
     } else {
         reasons_add_stream(self->reasons, about(REASON_REPLICA_BEHIND, node), "catching up on",
                            stream->key);
+    }
+}
+
+/* The stream lacks a replica. The nodes that are to get one are not ready until it votes. If every
+ * node needs a replica, that is known before the plan says so. */
+static void hold_back_targets(struct decision *self, const struct catalog_stream *stream,
+                              const struct replica_voters *voters)
+{
+    const struct reports *reports = self->reports;
+    uint32_t targets[CATALOG_REPLICAS_MAX];
+    unsigned count = stream_wanted_nodes(stream, targets);
+    if (reports->siblings == 0 && reports->count == catalog_stream_replicas_due(stream)) {
+        for (count = 0; count < reports->count; count++) {
+            targets[count] = reports->nodes[count].node;
+        }
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (!search_u32(voters->nodes, voters->count, targets[i])) {
+            hold_back(self, targets[i]);
+        }
     }
 }
 
@@ -547,7 +606,10 @@ static void check_replicas(struct decision *self, const struct catalog_stream *s
         add_replica(self, stream, 0);
         lacking++;
     }
-    self->incomplete += lacking != 0;
+    if (lacking != 0) {
+        self->incomplete++;
+        hold_back_targets(self, stream, voters);
+    }
     if (wanted_count > 1 && has_pair(self->reports, voters)) {
         reasons_add_stream(self->reasons, about(REASON_SHARED_MACHINE, 0),
                            "with several replicas on one machine", stream->key);

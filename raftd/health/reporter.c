@@ -17,6 +17,7 @@
 #include "raftd/store/claim.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/store/object_store.h"
+#include "raftd/cluster/belonging.h"
 #include "raftd/cluster/generation.h"
 #include "raftd/cluster/quorum.h"
 #include "raftd/base/raftd.h"
@@ -192,6 +193,8 @@ void reporter_write_own(void *ud, struct span ask, struct buf *out)
                           journal_is_full(replica_journal(raftd_replica(raftd))));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW,
                           resign_disk_is_slow(raftd_resign(raftd)));
+    daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__OTHER_CLUSTER,
+                        belonging_problem(raftd_belonging(raftd)));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__RECOVERING,
                           generation_awaited(raftd_generation(raftd)) != 0);
 }

@@ -3,7 +3,6 @@
  * that began later. */
 #include "raftd/health/survey.h"
 
-#include "common/base/clock.h"
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
@@ -15,6 +14,7 @@
 #include "raftd/base/level.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/health.h"
+#include "raftd/health/readiness.h"
 #include "raftd/cluster/authorities.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/cluster/quorum.h"
@@ -47,9 +47,7 @@ struct survey {
     struct health_memory memory;
     struct buf verdict;
     uint64_t told_until_ms; /* until then, the leader's verdict is valid */
-    uint64_t started_ms;
-    bool has_caught_up;
-    bool is_removed;
+    struct readiness *readiness;
 };
 
 struct round {
@@ -94,22 +92,6 @@ static uint64_t pause_ms(const struct survey *self)
 
 /* --- the verdict --- */
 
-static void tell_readiness(const struct survey *self, struct bus_link *link)
-{
-    const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
-    LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, readiness,
-               WITH(catching_up, !self->has_caught_up && table != NULL && table->node_count > 1),
-               WITH(removed, self->is_removed));
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_HEALTH_READINESS,
-                               .meta = buf_span(&meta)};
-    if (link != NULL) {
-        (void) bus_event(link, &out); /* if this fails, the daemon hangs, and the session ends */
-    } else {
-        daemon_set_readiness(self->context, out.meta);
-    }
-}
-
 static void log_change(struct span before, struct span after)
 {
     struct health_view health = health_view(verdict_view(after).health);
@@ -124,25 +106,9 @@ static void log_change(struct span before, struct span after)
 
 static void take_verdict(struct survey *self, struct span verdict, bool is_removed)
 {
-    /* Right after the start, this node may only not have found the leaders yet. */
-    bool knows_leaders = verdict_view(verdict).leaderless == 0 ||
-                         loop_now_ms(self->loop) >= self->started_ms + HEALTH_ELECTION_MS;
-    bool has_caught_up =
-        self->has_caught_up || (knows_leaders && !view_has_number(verdict_view(verdict).catching_up,
-                                                                  raftd_node(self->raftd)));
     log_change(buf_span(&self->verdict), verdict);
     buf_set(&self->verdict, verdict);
-    if (has_caught_up == self->has_caught_up && is_removed == self->is_removed) {
-        return;
-    }
-    self->has_caught_up = has_caught_up;
-    self->is_removed = is_removed;
-    tell_readiness(self, NULL);
-    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
-        if (bus_link_node(link) == 0) {
-            tell_readiness(self, link);
-        }
-    }
+    readiness_update(self->readiness, verdict, is_removed);
 }
 
 static uint32_t refused_by(const struct survey *self)
@@ -417,7 +383,7 @@ static void answer_asker(void *ud, struct span report)
 void survey_on_up(struct survey *self, struct bus_link *link)
 {
     if (self != NULL && bus_link_node(link) == 0) {
-        tell_readiness(self, link);
+        readiness_tell(self->readiness, link);
     }
     survey_look(self);
 }
@@ -496,7 +462,7 @@ struct survey *survey_new(struct owner *owner, struct raftd *raftd, struct daemo
     self->context = context;
     self->loop = daemon_loop(context);
     self->bus = daemon_bus(context);
-    self->started_ms = timesource_monotonic_ms(timesource_system());
+    self->readiness = readiness_new(owner, raftd, context);
     list_init(&self->rounds);
     list_init(&self->waiters);
     owner_timer(owner, &self->next, on_next, self);

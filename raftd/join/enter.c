@@ -14,7 +14,7 @@ static const char REMINDER_FILE[] = "in-a-cluster";
 
 static const char *remedy_for(int error)
 {
-    if (error == ERR_QUOTA || error == ERR_UNSUPPORTED) {
+    if (error == ERR_QUOTA || error == ERR_UNSUPPORTED || error == ERR_DIFFERS) {
         return admission_reason(error);
     }
     return error == ERR_DENIED || error == ERR_TIMEOUT
@@ -71,24 +71,32 @@ static void add_sign(struct buf *signs, const char *dir, const char *name, const
     }
 }
 
-int enter_check_new(const char *data_dir, const char *run_dir, const char *reminder_dir)
+void enter_find_signs(const struct enter_options *options, const char *run_dir,
+                      const char *reminder_dir, struct buf *signs)
 {
-    LOCAL_BUF(signs);
     LOCAL_BUF(parent);
+    const char *data_dir = options->data_dir;
     const char *slash = strrchr(data_dir, '/');
     buf_append(&parent, span_make(data_dir, slash != NULL ? (size_t) (slash - data_dir) : 0));
-    add_sign(&signs, run_dir, "node-key", "node-key");
-    add_sign(&signs, reminder_dir, REMINDER_FILE, REMINDER_FILE);
-    add_sign(&signs, buf_text(&parent), "logd/cluster-id", "logd");
-    int error = signs.size != 0 ? ERR_WRONG_CLUSTER : 0;
-    if (error != 0) {
-        log_error("the data directory is empty, but this node was in a cluster",
-                  "dir=\"%s\" remedy=\"mount its disk. If the data are lost: adminctl node remove "
-                  "on another node, then join with an empty folder. A single node needs a backup. "
-                  "To found a new cluster instead, move away %s\"",
-                  data_dir, buf_text(&signs));
+    if (!uuid_is_nil(&options->cluster)) {
+        buf_append_text(signs, "the setting cluster.id");
     }
-    return error;
+    add_sign(signs, run_dir, "node-key", "node-key");
+    add_sign(signs, reminder_dir, REMINDER_FILE, REMINDER_FILE);
+    add_sign(signs, buf_text(&parent), "logd/cluster-id", "logd");
+}
+
+int enter_check_new(const char *data_dir, const char *signs)
+{
+    if (signs[0] == '\0') {
+        return 0;
+    }
+    log_error("the data directory is empty, but this node was in a cluster",
+              "dir=\"%s\" remedy=\"mount its disk. If the data are lost: join again with an empty "
+              "folder. A single node needs a backup. To found a new cluster instead, move away "
+              "%s\"",
+              data_dir, signs);
+    return ERR_WRONG_CLUSTER;
 }
 
 int enter_cluster(const struct enter_options *options)
@@ -110,6 +118,12 @@ int enter_cluster(const struct enter_options *options)
     int error = check_owner(dir, &invitation.cluster);
     if (error != 0) {
         return error == ERR_ALREADY ? 0 : error;
+    }
+    if (!uuid_is_nil(&options->cluster) && !uuid_equal(&options->cluster, &invitation.cluster)) {
+        log_error("cluster.join_token names another cluster",
+                  "cluster.id=%s token_for=%s remedy=\"correct one of the two settings\"",
+                  UUID_TEXT(&options->cluster), UUID_TEXT(&invitation.cluster));
+        return ERR_WRONG_CLUSTER;
     }
     error = admission_ask(dir, &invitation, options->cluster_port, options->advertise,
                           options->machine, &place);

@@ -2,19 +2,26 @@
  * node's key. */
 #include "raftd/join/finder.h"
 
-#include "common/base/str.h"
+#include "common/daemon/nodes.h"
 #include "common/wire/addresses.view.h"
 #include "common/wire/bus.pb-c.h"
 #include "raftd/join/hosts.h"
 #include "raftd/join/seeds.h"
 
-enum { ASK_MS = 1000 };
+enum {
+    ASK_MS = 1000,
+    /* A daemon that has just started may not know the other nodes yet, or not listen yet. */
+    SHARES = 6,
+    SHARE_MS = 500,
+};
 
 struct finder {
     struct loop *loop;
     struct bus *bus;
     struct seeds named;
     struct seeds_round *round; /* looks up SRV records; NULL: not now */
+    struct wheel_timer share;
+    unsigned shares_left;
 };
 
 /* The next node after `*peer` to which this raftd connects; 0: there is none. Start with NULL. */
@@ -29,33 +36,55 @@ static uint32_t next_node(const struct finder *self, const struct bus_peer **pee
 
 /* --- other nodes --- */
 
-void finder_answer(const struct finder *self, uint64_t ticket)
+/* Append the fields of a NodeAddresses. */
+static void write_addresses(const struct finder *self, struct buf *out)
 {
-    LOCAL_BUF(meta);
     for (const struct bus_peer *peer = NULL; next_node(self, &peer) != 0;) {
         const struct bus_link *link = bus_peer_link(peer);
         uint16_t port = 0;
         const char *host = link != NULL ? bus_link_address(link, &port) : NULL;
         if (host != NULL) {
-            VIEW_WRITE(&meta, node_addresses,
+            VIEW_WRITE(out, node_addresses,
                        WITH_MESSAGE(nodes, node_address, WITH(node, bus_peer_node(peer)),
                                     WITH(host, span_of(host)), WITH(port, port)));
         }
     }
+}
+
+void finder_answer(const struct finder *self, uint64_t ticket)
+{
+    LOCAL_BUF(meta);
+    write_addresses(self, &meta);
     bus_answer(self->bus, ticket, RAILGUN__BUS_TYPE__BUS_ADDRESSES, buf_span(&meta));
+}
+
+static void on_share(struct wheel_timer *timer, void *ud)
+{
+    struct finder *self = ud;
+    LOCAL_BUF(meta);
+    write_addresses(self, &meta);
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_ADDRESSES, .meta = buf_span(&meta)};
+    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
+        if (bus_link_node(link) == 0 && meta.size != 0) {
+            (void) bus_event(link,
+                             &out); /* if this fails, the daemon hangs, and the session ends */
+        }
+    }
+    if (--self->shares_left != 0) {
+        loop_timer_start(self->loop, timer, SHARE_MS);
+    }
+}
+
+void finder_share(struct finder *self)
+{
+    self->shares_left = SHARES;
+    loop_timer_ensure(self->loop, &self->share, 0);
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
-    struct span answer = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    struct view_list nodes = node_addresses_view(answer).nodes;
-    for (struct span item; view_next_bytes(&nodes, &item);) {
-        struct node_address_view address;
-        char host[CLUSTER_HOST_SIZE];
-        if (node_address_view_read(item, &address) == 0 && address.port <= UINT16_MAX &&
-            str_copy(host, sizeof(host), address.host) == 0) {
-            bus_suggest_address(ud, address.node, host, (uint16_t) address.port, false);
-        }
+    if (outcome == BUS_OK && reply->status == 0) {
+        nodes_suggest(ud, reply->meta, false);
     }
 }
 
@@ -172,6 +201,7 @@ struct finder *finder_new(struct owner *owner, struct loop *loop, struct bus *bu
 {
     struct finder *self = OWNER_NEW(owner, struct finder);
     owner_on_end(owner, on_end, self);
+    owner_timer(owner, &self->share, on_share, self);
     struct seeds more = {0};
     self->loop = loop;
     self->bus = bus;

@@ -19,6 +19,9 @@ struct finder *finder_new(struct owner *owner, struct loop *loop, struct bus *bu
 /* Call it about once a second. `own`: this node. `nodes`: those of the catalogue, or NULL. */
 void finder_look(struct finder *self, const struct cluster_node *own,
                  const struct cluster_table *nodes, bool has_leader);
+/* A session has begun: tell the daemons of this node where raftd reaches the other nodes. They have
+ * only the nodes' names, for which DNS may give an old address for a long time. */
+void finder_share(struct finder *self);
 /* Answer BUS_ADDRESSES. */
 void finder_answer(const struct finder *self, uint64_t ticket);
 

@@ -25,7 +25,8 @@ struct forming {
     struct seeds_seen view; /* what this node saw last */
     struct seeds_round *round;
     struct wheel_timer timer; /* the next round */
-    struct buf reason;        /* the last reason passed to on_wait */
+    struct buf signs;
+    struct buf reason; /* the last reason passed to on_wait */
 };
 
 /* --- answering --- */
@@ -41,6 +42,8 @@ static void on_question(void *ud, uint64_t asker, struct span question)
     } else if (join.node.size != 0) {
         /* there is no cluster here yet: ask again */
         pb_append_varint(&answer, CLUSTER_JOIN_OK__ERROR, (uint64_t) -ERR_NO_QUORUM);
+    } else if (self->signs.size != 0) { /* so that it does not count towards cluster.expect */
+        pb_append_varint(&answer, CLUSTER_JOIN_OK__ERROR, (uint64_t) -ERR_WRONG_CLUSTER);
     } else {
         VIEW_WRITE(&seed, cluster_seed,
                    WITH(public_key, span_make(self->public_key, CLUSTER_KEY_SIZE)),
@@ -79,13 +82,18 @@ static int join(const struct forming *self, const struct seeds *seeds, struct bu
     return error;
 }
 
-static void on_seeds(void *ud, const struct seeds *seeds)
+static void on_seeds(void *ud, const struct seeds *answers)
 {
     struct forming *self = ud;
+    struct seeds copy = *answers;
+    struct seeds *seeds = &copy;
     LOCAL_BUF(reason);
     self->round = NULL;
     seeds_see(seeds, self->public_key, &self->view);
-    enum seeds_advice advice = seeds_advise(seeds, self->public_key, self->options.expect, &reason);
+    enum seeds_advice advice =
+        self->signs.size != 0
+            ? seeds_advise_return(seeds, &self->options.cluster, buf_text(&self->signs), &reason)
+            : seeds_advise(seeds, self->public_key, self->options.expect, &reason);
     if (advice == SEEDS_FOUND || (advice == SEEDS_JOIN && join(self, seeds, &reason) == 0)) {
         struct forming_options options = self->options;
         log_info(advice == SEEDS_FOUND ? "founding a cluster" : "joined a cluster", "seeds=%zu",
@@ -121,6 +129,7 @@ int forming_open(const struct forming_options *options, struct forming **ret_for
     uint16_t port = (uint16_t) (options->cluster_port + CLUSTER_JOINING_PORT);
     struct forming *self = MEM_NEW(struct forming);
     self->options = *options;
+    buf_append_text(&self->signs, options->signs);
     wheel_timer_init(&self->timer, on_timer, self);
     int error = fs_make_dirs(options->data_dir);
     error = error != 0 ? error : admission_key(options->data_dir, self->public_key);
@@ -150,6 +159,7 @@ void forming_close(struct forming **self)
         seeds_cancel(&(*self)->round);
         wheel_cancel(loop_wheel((*self)->options.loop), &(*self)->timer);
         join_port_close(&(*self)->port);
+        buf_release(&(*self)->signs);
         buf_release(&(*self)->reason);
         MEM_FREE(*self);
     }

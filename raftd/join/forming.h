@@ -17,6 +17,8 @@ struct forming_options { /* borrowed */
     const char *machine;
     uint16_t cluster_port;
     size_t expect;
+    struct uuid cluster; /* cluster.id; nil: it is not set */
+    const char *signs;   /* from enter_find_signs, and copied; "": the node may found a cluster */
     /* Called when this node begins to wait, or waits for another reason than before. */
     void (*on_wait)(void *ud, const char *reason);
     /* Called when this node has joined a cluster, or has to found one. `forming` is freed

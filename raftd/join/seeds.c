@@ -2,6 +2,8 @@
  * answer, be empty and see the same nodes before one of them founds a cluster. */
 #include "raftd/join/seeds.h"
 
+#include <stdio.h>
+
 #include "common/base/err.h"
 #include "common/base/str.h"
 
@@ -163,4 +165,67 @@ enum seeds_advice seeds_advise(const struct seeds *self, const uint8_t own[CLUST
                    reason->size != 0 ? "; " : "", view.count, expect);
     }
     return reason->size == 0 ? SEEDS_FOUND : SEEDS_WAIT;
+}
+
+enum seeds_advice seeds_advise_return(struct seeds *self, const struct uuid *cluster,
+                                      const char *signs, struct buf *reason)
+{
+    const struct seed *other = NULL;
+    for (size_t i = 0; i < self->count && !uuid_is_nil(cluster); i++) {
+        struct seed *seed = &self->items[i];
+        if (!uuid_is_nil(&seed->cluster) && !uuid_equal(&seed->cluster, cluster)) {
+            (void) snprintf(seed->problem, sizeof(seed->problem), "is in another cluster, %s",
+                            UUID_TEXT(&seed->cluster)); /* the text fits */
+            seed->cluster = (struct uuid){0};
+        }
+    }
+    if (find_member(self, &other) != NULL) {
+        static const uint8_t no_key[CLUSTER_KEY_SIZE]; /* it matters only if all seeds are empty */
+        return seeds_advise(self, no_key, 0, reason);
+    }
+    LOCAL_BUF(missing);
+    for (size_t i = 0; i < self->count; i++) {
+        const struct seed *seed = &self->items[i];
+        wait_for(&missing, seed, seed->problem[0] != '\0' ? seed->problem : "has no data");
+    }
+    buf_printf(reason,
+               "this node has no data, and founds no second cluster. Only if all nodes are lost, "
+               "remove %s, and restart it%s%s",
+               signs, missing.size != 0 ? "; " : "", buf_text(&missing));
+    return SEEDS_WAIT;
+}
+
+static size_t count_members(const struct seeds *self, const struct uuid *cluster)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < self->count; i++) {
+        count += self->items[i].problem[0] == '\0' && uuid_equal(&self->items[i].cluster, cluster);
+    }
+    return count;
+}
+
+bool seeds_judge_member(const struct seeds *self, const struct uuid *own, const struct uuid *wanted,
+                        struct buf *problem)
+{
+    const struct seed *rival = NULL;
+    size_t most = 0;
+    if (!uuid_is_nil(wanted) && !uuid_equal(own, wanted)) {
+        buf_printf(problem, "this node is in cluster %s, but cluster.id is %s", UUID_TEXT(own),
+                   UUID_TEXT(wanted));
+        return true;
+    }
+    for (size_t i = 0; i < self->count; i++) {
+        const struct seed *seed = &self->items[i];
+        if (!uuid_is_nil(&seed->cluster) && !uuid_equal(&seed->cluster, own) &&
+            count_members(self, &seed->cluster) > most) {
+            rival = seed;
+            most = count_members(self, &seed->cluster);
+        }
+    }
+    if (rival == NULL) {
+        return false;
+    }
+    buf_printf(problem, "this node is in cluster %s, but its seed %s:%u is in another cluster, %s",
+               UUID_TEXT(own), rival->host, (unsigned) rival->port, UUID_TEXT(&rival->cluster));
+    return uuid_is_nil(wanted) && most >= count_members(self, own);
 }

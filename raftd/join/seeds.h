@@ -60,5 +60,14 @@ void seeds_see(const struct seeds *self, const uint8_t own[CLUSTER_KEY_SIZE],
 /* What should the empty node with the key `own` do? */
 enum seeds_advice seeds_advise(const struct seeds *self, const uint8_t own[CLUSTER_KEY_SIZE],
                                size_t expect, struct buf *reason);
+/* The same for an empty node that knows that its cluster exists, and so never founds one. `cluster`
+ * is its ID, or nil if only `signs` tell of it. Seeds in other clusters get a problem. */
+enum seeds_advice seeds_advise_return(struct seeds *self, const struct uuid *cluster,
+                                      const char *signs, struct buf *reason);
+/* For a member of the cluster `own`: append to `problem` which other cluster there is, if any.
+ * Returns true if the member is the one in the wrong cluster. That is decided by `wanted`, which is
+ * cluster.id. If that is nil, only a cluster with more seeds than any other is the right one. */
+bool seeds_judge_member(const struct seeds *self, const struct uuid *own, const struct uuid *wanted,
+                        struct buf *problem);
 
 #endif

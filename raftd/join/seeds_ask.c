@@ -56,6 +56,8 @@ static const char *read_answer(struct span text, struct seed *seed)
     if (SCAN_UNPACK_FOREIGN(text, railgun__cluster_join_ok, &answer) != 0 ||
         (answer->error == 0 && (answer->seed == NULL || read_seed(answer->seed, seed) != 0))) {
         problem = "runs another version";
+    } else if (answer->error == (uint32_t) -ERR_WRONG_CLUSTER) {
+        problem = "has no data, and waits for a cluster that exists already";
     } else if (answer->error != 0) {
         problem = "refuses this node";
     }

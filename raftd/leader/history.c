@@ -25,7 +25,7 @@ void history_begin(struct history *self, uint64_t now_ms)
     if (self->nodes == NULL) {
         self->nodes = hash64_new();
         self->copies = hash64_new();
-        self->now_ms = now_ms;
+        self->begun_ms = self->now_ms = now_ms;
         prng_init(&self->prng, now_ms);
     }
     self->elapsed_ms = min_u64(now_ms - self->now_ms, ELAPSED_MS_MAX);

@@ -26,6 +26,7 @@ struct history {
     struct hash64 *copies; /* by log group */
     struct hash64 *old_nodes;
     struct hash64 *old_copies;
+    uint64_t begun_ms; /* the time of the first decision */
     uint64_t now_ms;
     uint64_t elapsed_ms;
     unsigned slots_passed;

@@ -202,7 +202,7 @@ static void nodes_observe(struct plan *self)
         node->history = history_node(self->history, node->number, node->saved_down_s, is_down,
                                      plan_delay_ms(self, RESET_MS));
         bool is_overdue = node->history->down_ms >= repair_after_ms;
-        node->is_dead = is_down && is_overdue;
+        node->is_dead = is_down && (is_overdue || node->successor != 0);
         node->is_steady = node->history->up_ms >= plan_delay_ms(self, STEADY_MS) && !is_overdue;
         disk_bytes += (double) node->disk_bytes;
         disks += node->disk_bytes != 0;

@@ -25,6 +25,7 @@
 enum {
     LOOKS_MAX = 500000,   /* how many nodes all searches for targets may look at in one decision */
     SAVE_S = 60,          /* how often the catalogue gets the time for which a node is down */
+    SAVE_PART = 8,        /* of a leader's time in office that may be unsaved */
     SAVE_DEAD_S = 3600,   /* the same for a dead node */
     FORGET_S = 72 * 3600, /* a node that is down for so long is removed */
 };
@@ -175,7 +176,8 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
     for (uint8_t i = 0; i < stream->count; i++) {
         const struct plan_node *node = &self->nodes[stream->nodes[i]];
         bool is_open = (open >> i & 1) != 0;
-        if ((is_open && node->is_dead && !self->is_braked) || (stalled >> i & 1)) {
+        bool is_braked = self->is_braked && node->successor == 0;
+        if ((is_open && node->is_dead && !is_braked) || (stalled >> i & 1)) {
             return (struct job){job.stream, TASK_REPLACE, i};
         }
         if (is_open && node->is_removing) {
@@ -487,19 +489,24 @@ const char *plan_why(const struct plan *self, const struct plan_stream *stream)
 
 /* --- nodes --- */
 
-/* Each change of a node goes to all daemons, so a dead node's time is saved less often. */
+/* An election loses the time that was not saved. So a new leader saves often: then frequent
+ * elections lose only a small part of the time. But each change of a node goes to all daemons, so a
+ * leader that lasts saves less often, and a dead node's time least often. */
 bool plan_saves_down(const struct plan *self, const struct plan_node *node, uint32_t *ret_down_s)
 {
     uint32_t repair_after_s = cluster_repair_after_ms(&self->settings) / 1000;
+    uint64_t led_s = (self->now_ms - self->history->begun_ms) / 1000;
+    uint64_t usual_s = min_u64(SAVE_S, 1 + led_s / SAVE_PART);
     uint64_t step_s = node->saved_down_s >= repair_after_s
                           ? SAVE_DEAD_S
-                          : min_u64(SAVE_S, repair_after_s - node->saved_down_s);
+                          : min_u64(usual_s, repair_after_s - node->saved_down_s);
     *ret_down_s = (uint32_t) (node->history->down_ms / 1000);
     return *ret_down_s < node->saved_down_s || *ret_down_s >= node->saved_down_s + step_s;
 }
 
 bool plan_forgets(const struct plan *self, const struct plan_node *node)
 {
-    return !self->is_on_hold && !node->is_named &&
-           (node->is_removing || (node->is_dead && node->history->down_ms / 1000 >= FORGET_S));
+    bool is_gone =
+        node->is_dead && (node->successor != 0 || node->history->down_ms / 1000 >= FORGET_S);
+    return !self->is_on_hold && !node->is_named && (node->is_removing || is_gone);
 }

@@ -34,13 +34,14 @@ struct plan_node {
     bool lacks_space; /* it refuses records, which a small disk does long before it is used up */
     bool is_drained;
     bool is_removing;
+    uint32_t successor;    /* its number (succession.h), if its logd has a disk and is up; else 0 */
     uint32_t saved_down_s; /* as in the catalogue */
     uint64_t disk_bytes;   /* 0: not known */
     uint64_t disk_used;
 
     /* Results. They count each move from its beginning. */
     struct node_history *history; /* valid until the next decision */
-    bool is_dead;                 /* down for repair_after */
+    bool is_dead;                 /* down for repair_after, or down with a successor */
     bool is_steady;               /* up for long enough to be a target */
     bool is_unsure;               /* the size of one of its streams is not known */
     bool is_named;                /* by a placement, or it has a replica that leaves */

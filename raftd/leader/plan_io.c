@@ -5,6 +5,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/machines.h"
+#include "raftd/catalog/succession.h"
 
 enum {
     NEW_US = 10 * 1000 * 1000, /* a stream is in the reports after this time */
@@ -51,6 +52,7 @@ static const struct {
 
 struct reading {
     struct plan *plan;
+    const struct cluster_table *table;
     const struct cluster_node *nodes;
     const struct reports *reports;
     struct hash64 *by_number; /* struct plan_node */
@@ -59,6 +61,15 @@ struct reading {
 };
 
 /* --- reading --- */
+
+static uint32_t successor_of(const struct reading *self, const struct cluster_node *node)
+{
+    const struct cluster_node *successor = succession_successor(self->table, node);
+    return successor != NULL && !uuid_is_nil(&successor->disk) && self->reports != NULL &&
+                   reports_logd_is_up(self->reports, successor->node)
+               ? successor->node
+               : 0;
+}
 
 static void read_nodes(struct reading *self)
 {
@@ -85,6 +96,7 @@ static void read_nodes(struct reading *self)
                                               reports_can_take_replicas(self->reports, known->node),
                                    .is_drained = known->drained != 0,
                                    .is_removing = known->is_removing,
+                                   .successor = successor_of(self, known),
                                    .saved_down_s = known->down_s};
         if (report != NULL && report_find_daemon(report, span_of("logd-0"), &logd)) {
             node->disk_bytes = logd.disk_bytes;
@@ -212,8 +224,12 @@ void plan_io_read(struct plan *plan, const struct catalog *catalog, const struct
     static const struct cluster_node alone = {.node = CLUSTER_FOUNDER};
     const struct cluster_table *table = catalog_nodes(catalog);
     bool is_alone = table == NULL || table->node_count == 0;
-    struct reading self = {plan, is_alone ? &alone : table->nodes, reports, hash64_new(), now_us,
-                           {0}};
+    struct reading self = {.plan = plan,
+                           .table = table,
+                           .nodes = is_alone ? &alone : table->nodes,
+                           .reports = reports,
+                           .by_number = hash64_new(),
+                           .now_us = now_us};
     (void) cluster_machines(table, self.machines); /* the plan counts them itself */
     plan->settings = catalog_mode(catalog)->settings;
     plan->is_on_hold = catalog_is_on_hold(catalog);

@@ -10,6 +10,7 @@
 #include "common/wire/message.h"
 #include "raftd/base/raftd.h"
 #include "raftd/base/to_leader.h"
+#include "raftd/cluster/joining.h"
 #include "raftd/cluster/quorum.h"
 #include "raftd/health/spare.h"
 #include "raftd/health/survey.h"
@@ -24,7 +25,7 @@ enum {
     ASKED_MAX = 16,
 };
 
-static const char KEY[] = "plan";
+static const char KEY[] = JOINING_DOWN_KEY;
 static const char NODES_KEY[] = "cluster"; /* of all commands that change nodes */
 
 struct reconciler {
@@ -94,6 +95,7 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
 static void propose_down(struct reconciler *self)
 {
     const struct plan *plan = &self->plan;
+    const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
     Railgun__ClusterNode *nodes = MEM_NEW_ARRAY(plan->node_count, Railgun__ClusterNode);
     Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
     change.down = MEM_NEW_ARRAY(plan->node_count, Railgun__ClusterNode *);
@@ -102,6 +104,7 @@ static void propose_down(struct reconciler *self)
         nodes[i].has_node = nodes[i].has_down_s = 1;
         nodes[i].node = plan->nodes[i].number;
         if (plan_saves_down(plan, &plan->nodes[i], &nodes[i].down_s)) {
+            nodes[i].down_s = cluster_down_pack(nodes[i].down_s, table->nodes[i].is_replaced);
             change.down[change.n_down++] = &nodes[i];
         }
     }
@@ -160,8 +163,9 @@ static void propose_removal(struct reconciler *self)
         if (may_forget(self, node) &&
             propose(self, RAFTD_CLUSTER_COMMAND(WITH(remove_node, node->number)), NODES_KEY)) {
             log_info("a node is removed", "node=%" PRIu32 " why=\"%s\"", node->number,
-                     node->is_removing ? "it has nothing left to move"
-                                       : "it was down for 72 hours");
+                     node->is_removing      ? "it has nothing left to move"
+                     : node->successor != 0 ? "a new node at its address has replaced it"
+                                            : "it was down for 72 hours");
         }
     }
 }
@@ -245,6 +249,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         self->has_asked = true;
         survey_ask(raftd_survey(self->raftd), on_reports, self);
     } else if (table != NULL && table->node_count > 1 && self->has_reports) {
+        joining_review(raftd_joining(self->raftd));
         reconcile(self, 0);
     }
     if (table != NULL || !self->has_reports) {

@@ -134,12 +134,12 @@ static void offer(struct choice *best, uint16_t node, unsigned rank, double load
     }
 }
 
-enum { RANK_BITS = 9 };
+enum { CROWD_SHIFT = 6, RANK_BITS = 9 };
 
 static unsigned rank_of(const struct plan *self, const struct need *need, uint16_t node)
 {
     const struct plan_node *it = &self->nodes[node];
-    return target_crowd(self, need, node) << 6 | (unsigned) !it->is_steady << 5 |
+    return target_crowd(self, need, node) << CROWD_SHIFT | (unsigned) !it->is_steady << 5 |
            (unsigned) !has_room(it, need->bytes, PERCENT_TARGET) << 4 |
            (unsigned) is_heavy(self, it, SLACK) << 3 | target_strangers(self, need, node);
 }
@@ -152,7 +152,11 @@ uint16_t target_choose(struct plan *self, const struct need *need)
         if (target_fits(self, need, node)) {
             unsigned rank =
                 (unsigned) misses_others(self, need, node) << RANK_BITS | rank_of(self, need, node);
-            offer(&best, node, rank, plan_load(self, &self->nodes[node]));
+            bool succeeds = need->avoided < PLAN_GONE &&
+                            self->nodes[need->avoided].successor == self->nodes[node].number;
+            /* Only links and zones count more than being the successor. */
+            offer(&best, node, succeeds ? rank >> CROWD_SHIFT << CROWD_SHIFT : rank,
+                  succeeds ? -1 : plan_load(self, &self->nodes[node]));
         } else if (self->cuts != NULL && is_able(self, need, node)) {
             self->has_met_cut = true;
         }
@@ -176,12 +180,19 @@ static unsigned against(const struct plan_node *node)
            (unsigned) !has_room(node, 0, PERCENT_URGENT);
 }
 
+/* A replaced node and its successor count once. Otherwise a cluster of two would give a new stream
+ * three replicas, and could never remove the replaced node. */
+static bool is_superseded(const struct plan_node *node)
+{
+    return node->successor != 0 && !node->is_up;
+}
+
 static uint16_t found_next(const struct plan *self, const struct need *need, bool is_single)
 {
     struct choice best = {.node = PLAN_NONE};
     for (uint16_t node = 0; node < (uint16_t) self->node_count; node++) {
         const struct plan_node *it = &self->nodes[node];
-        if (!is_free(self, need, node)) {
+        if (!is_free(self, need, node) || is_superseded(it)) {
             continue;
         }
         if (is_single) {

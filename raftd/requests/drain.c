@@ -47,6 +47,13 @@ static int find_node(const struct raftd *self, uint32_t number, struct buf *deta
     return ERR_NOT_FOUND;
 }
 
+/* The cluster may have removed a node by itself before the operator asks for that. */
+static bool was_member(const struct raftd *self, uint32_t number)
+{
+    const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
+    return nodes != NULL && number >= CLUSTER_FOUNDER && number < nodes->next_node;
+}
+
 static bool is_removing(struct raftd *self, uint32_t number)
 {
     const struct cluster_node *node =
@@ -225,7 +232,7 @@ static int decide(struct raftd *self, const struct reports *reports,
     bool removes = request->op == RAILGUN__CLUSTER__OP__REMOVE_NODE;
     bool is_forced = removes ? request->accept_loss : request->force;
     int error = find_node(self, request->node, detail);
-    if (error != 0 && request->again) {
+    if (error != 0 && (request->again || (removes && was_member(self, request->node)))) {
         handle_cluster_answer(self, message->ticket, (struct span){0}); /* it was removed */
         return 0;
     }

@@ -10,6 +10,7 @@
 #include "common/wire/machines.h"
 #include "raftd/base/level.h"
 #include "raftd/catalog/origins.h"
+#include "raftd/catalog/succession.h"
 #include "raftd/leader/reconciler.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
@@ -41,7 +42,8 @@ static size_t machines_with_disk(const struct cluster_table *nodes)
     (void) cluster_machines(nodes, machines); /* that count includes those without a disk */
     for (size_t i = 0; i < nodes->node_count; i++) {
         size_t machine = cluster_machine_index(i, machines[i]);
-        if (!has_disk[machine] && !uuid_is_nil(&nodes->nodes[i].disk)) {
+        if (!has_disk[machine] && !uuid_is_nil(&nodes->nodes[i].disk) &&
+            succession_successor(nodes, &nodes->nodes[i]) == NULL) {
             has_disk[machine] = true;
             count++;
         }

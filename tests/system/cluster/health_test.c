@@ -17,17 +17,6 @@ static bool status_has(struct cluster *cluster, int index, int code, const char 
     return CLUSTER_CTL(cluster, index, "cluster", "status") == code && cluster_said(cluster, text);
 }
 
-/* Does the answer of a daemon's HTTP server have this text? */
-static bool page_has(struct cluster *cluster, int index, const char *daemon, const char *path,
-                     const char *text)
-{
-    return cluster_shell(cluster, index,
-                         "exec 3<>/dev/tcp/$(tr : / <$D/run/%s.http) && "
-                         "printf 'GET %s HTTP/1.0\\r\\nHost: localhost\\r\\n\\r\\n' >&3 && cat <&3",
-                         daemon, path) == 0 &&
-           cluster_said(cluster, text);
-}
-
 static void start_with_stream(struct cluster *cluster)
 {
     cluster_start(cluster);
@@ -46,7 +35,8 @@ TEST_WITHIN(every_display_shows_that_the_majority_is_gone, 180)
     start_with_stream(c);
     EXPECT(c, cluster_said(c, "\"version\": \"" RAILGUN_VERSION "\"") &&
                   cluster_said(c, "\"level\": "));
-    EXPECT(c, WAIT_FOR(page_has(c, 1, "raftd-0", "/metrics", "\nrailgun_health 0\n"), LONG));
+    EXPECT(c,
+           WAIT_FOR(cluster_page_has(c, 1, "raftd-0", "/metrics", "\nrailgun_health 0\n"), LONG));
     cluster_crash(c, 1);
     cluster_crash(c, 2);
     EXPECT(c, status_has(c, 0, UNAVAILABLE, "\"no_catalog_leader\"") &&
@@ -56,11 +46,11 @@ TEST_WITHIN(every_display_shows_that_the_majority_is_gone, 180)
     EXPECT(c, CLUSTER_CTL(c, 0, "status") == 0 && cluster_said(c, "\"health\": \"no quorum\""));
     EXPECT(c, CLUSTER_CTL(c, 0, "doctor") == FAILED && cluster_said(c, "no quorum"));
     EXPECT(c, CLUSTER_CTL(c, 0, "cluster", "status", "--wait", "--timeout", "1ms") == UNAVAILABLE);
-    EXPECT(c, page_has(c, 0, "raftd-0", "/metrics", "\nrailgun_health 2\n"));
+    EXPECT(c, cluster_page_has(c, 0, "raftd-0", "/metrics", "\nrailgun_health 2\n"));
     EXPECT(c,
            cluster_said(c, "{reason=\"node_down\"} 2\n") && cluster_said(c, "_without_leader 1\n"));
-    EXPECT(c, page_has(c, 0, "frontd-0", "/api/cluster", "\"state\": \"no quorum\""));
-    EXPECT(c, page_has(c, 0, "frontd-0", "/readyz", " 200 "));
+    EXPECT(c, cluster_page_has(c, 0, "frontd-0", "/api/cluster", "\"state\": \"no quorum\""));
+    EXPECT(c, cluster_page_has(c, 0, "frontd-0", "/readyz", " 200 "));
     EXPECT(c,
            WAIT_FOR(CLUSTER_CTL(c, 0, "--namespace", "shop", "stream", "ls") == 0 &&
                         cluster_said(c, "\"records\": null") && cluster_said(c, "cluster status"),
@@ -134,7 +124,7 @@ TEST_WITHIN(a_node_is_removed_after_its_replicas_have_moved_or_by_force, 240)
     EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "5") == 0);
     EXPECT(c, CLUSTER_CTL(c, 0, "--namespace", "shop", "stream", "info", "orders") == 0);
     EXPECT(c, cluster_said(c, "\"copying\": false") && !cluster_said(c, "\"node\": 5"));
-    EXPECT(c, WAIT_FOR(page_has(c, 4, "frontd-0", "/readyz", " 503 "), LONG));
+    EXPECT(c, WAIT_FOR(cluster_page_has(c, 4, "frontd-0", "/readyz", " 503 "), LONG));
     cluster_wait_ok(c, 0);
     EXPECT(c, cluster_shell(c, 0,
                             "A=\"$A --namespace shop\"; $A stream move orders --to 1,2,4 && "
@@ -258,8 +248,8 @@ TEST_WITHIN(a_node_is_not_ready_until_it_has_caught_up_once, 180)
     cluster_down(c, 2);
     links_part(c, 0, 2, true);
     cluster_begin(c, 2, NULL);
-    EXPECT(c, WAIT_FOR(page_has(c, 2, "frontd-0", "/readyz", "catching up"), LONG));
-    EXPECT(c, cluster_said(c, " 503 ") && page_has(c, 1, "frontd-0", "/readyz", " 200 "));
+    EXPECT(c, WAIT_FOR(cluster_page_has(c, 2, "frontd-0", "/readyz", "catching up"), LONG));
+    EXPECT(c, cluster_said(c, " 503 ") && cluster_page_has(c, 1, "frontd-0", "/readyz", " 200 "));
     links_part(c, 0, 2, false);
-    EXPECT(c, WAIT_FOR(page_has(c, 2, "frontd-0", "/readyz", " 200 "), LONG));
+    EXPECT(c, WAIT_FOR(cluster_page_has(c, 2, "frontd-0", "/readyz", " 200 "), LONG));
 }

@@ -1,10 +1,13 @@
 /* Nodes whose addresses change, whose network comes late, or whose links are slow. Each node has a
  * network of its own. */
+#include "tests/lib/files.h"
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/links.h"
 
+#include <sched.h>
 #include <stdio.h>
+#include <sys/mount.h>
 
 enum { LONG = 90 };
 
@@ -89,6 +92,47 @@ TEST_WITHIN(nodes_that_have_all_moved_find_each_other_through_one_peer, 300)
                        LONG));
     check_all_daemons(&cluster);
     cluster_close(&cluster);
+}
+
+static void start_named(struct cluster *self, int index, const char *options)
+{
+    ck_assert_int_eq(cluster_shell(self, index,
+                                   "RAILGUN_RAFTD_CLUSTER_ADVERTISE=n%d.test $A up --detach "
+                                   "--port 0 --cluster-port %s %s",
+                                   index + 1, self->ports[index], options),
+                     0);
+}
+
+/* As after the restart of a pod: a cache of DNS answers with the old address, where nobody is. Here
+ * the cache never expires. */
+TEST_WITHIN(all_daemons_reach_a_node_whose_name_still_has_its_old_address, 300)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    char text[CLUSTER_TOKEN_SIZE + 16];
+    char token[CLUSTER_TOKEN_SIZE];
+    cluster_open(&cluster, 3);
+    if (!links_open(&cluster)) {
+        return;
+    }
+    (void) snprintf(text, sizeof(text), "%s/hosts", cluster.homes[0].dir);
+    test_write_text(text, "127.0.0.1 localhost\n10.9.0.1 n1.test\n10.9.0.2 n2.test\n"
+                          "10.9.0.3 n3.test\n");
+    ck_assert(unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0 &&
+              mount(text, "/etc/hosts", NULL, MS_BIND, NULL) == 0);
+    start_named(&cluster, 0, "");
+    cluster_token(&cluster, 0, token);
+    (void) snprintf(text, sizeof(text), "--join %s", token);
+    start_named(&cluster, 1, text);
+    start_named(&cluster, 2, text);
+    cluster_wait_ok(&cluster, 0);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "s"), 0);
+    for (int i = 2; i > 0; i--) {
+        cluster_down(&cluster, i);
+        (void) snprintf(text, sizeof(text), "10.9.0.1%d", i + 1);
+        set_address(&cluster, i, text);
+        start_named(&cluster, i, "");
+        check_all_daemons(&cluster);
+    }
 }
 
 static uint64_t number_from(struct cluster *self, int index, const char *command)

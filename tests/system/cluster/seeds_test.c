@@ -157,7 +157,7 @@ TEST_WITHIN(nodes_with_wiped_disks_join_their_old_cluster, 240)
     }
     wipe(&cluster, 0);
     begin(&cluster, 0, &up[0]);
-    ck_assert(WAIT_FOR(log_has(&cluster, 0, "1 of 3 nodes"), LONG));
+    ck_assert(WAIT_FOR(log_has(&cluster, 0, "founds no second cluster"), LONG));
     begin(&cluster, 1, &up[1]);
     begin(&cluster, 2, &up[2]);
     ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 0, "read", "orders") == OK, LONG));
@@ -166,6 +166,60 @@ TEST_WITHIN(nodes_with_wiped_disks_join_their_old_cluster, 240)
         wait_up(&up[i]);
     }
     cluster_close(&cluster);
+}
+
+static bool readiness_has(struct cluster *cluster, int index, const char *text)
+{
+    return cluster_page_has(cluster, index, "frontd-0", "/readyz", text);
+}
+
+/* Set cluster.id to the cluster of this node. */
+static void configure_id(struct cluster *cluster, int index)
+{
+    ck_assert_int_eq(cluster_shell(cluster, index, "head -c 36 $D/data/raftd/cluster-id"), 0);
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_CLUSTER_ID", buf_text(&cluster->said.out), 1), 0);
+}
+
+/* Each node founds a cluster while it is its own only seed. */
+TEST_WITHIN(a_node_in_a_second_cluster_is_not_ready_and_with_the_id_none_is_founded, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *c = &cluster;
+    struct process up = {0};
+    char own[32];
+    cluster_open(c, 2);
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_CLUSTER_EXPECT", "1", 1), 0);
+    for (int i = 0; i < 2; i++) {
+        (void) snprintf(own, sizeof(own), "127.0.0.1:%s", c->ports[i]);
+        configure(c, own);
+        ck_assert_int_eq(cluster_up(c, i, NULL), OK);
+        cluster_down(c, i);
+    }
+    configure_hosts(c);
+    ck_assert_int_eq(cluster_up(c, 0, NULL), OK);
+    ck_assert_int_eq(cluster_up(c, 1, NULL), OK);
+    ck_assert(WAIT_FOR(readiness_has(c, 1, "is in another cluster"), LONG));
+    ck_assert(cluster_said(c, " 503 "));
+    ck_assert(CLUSTER_CTL(c, 1, "cluster", "status") != OK && cluster_said(c, "other_cluster"));
+
+    configure_id(c, 0);
+    cluster_down(c, 0);
+    cluster_down(c, 1);
+    ck_assert_int_eq(cluster_up(c, 1, NULL), OK);
+    ck_assert(WAIT_FOR(readiness_has(c, 1, "but cluster.id is"), LONG));
+    cluster_down(c, 1);
+    wipe(c, 1);
+    cluster_wipe_disk(c, 1, "run");
+    configure(c, own);
+    begin(c, 1, &up);
+    ck_assert(WAIT_FOR(log_has(c, 1, "founds no second cluster"), LONG));
+    cluster_down(c, 1);
+    process_release(&up);
+
+    configure_hosts(c);
+    ck_assert_int_eq(cluster_up(c, 0, NULL), OK);
+    ck_assert_int_eq(cluster_up(c, 1, NULL), OK);
+    ck_assert(WAIT_FOR(all_are_up(c, 0, 2) && readiness_has(c, 1, " 200 "), LONG));
 }
 
 TEST_WITHIN(a_node_with_data_admits_others_that_have_its_secret, 240)

@@ -302,6 +302,16 @@ bool cluster_said(struct cluster *self, const char *text)
            strstr(buf_text(&self->said.err), text) != NULL;
 }
 
+bool cluster_page_has(struct cluster *self, int index, const char *daemon, const char *path,
+                      const char *text)
+{
+    return cluster_shell(self, index,
+                         "exec 3<>/dev/tcp/$(tr : / <$D/run/%s.http) && "
+                         "printf 'GET %s HTTP/1.0\\r\\nHost: localhost\\r\\n\\r\\n' >&3 && cat <&3",
+                         daemon, path) == 0 &&
+           cluster_said(self, text);
+}
+
 void cluster_open_started(struct cluster *self, int count)
 {
     cluster_open(self, count);

@@ -82,6 +82,10 @@ void cluster_restore_disk(struct cluster *self, int index, const char *part);
 /* Has the last command written this text, as output or as an error? */
 bool cluster_said(struct cluster *self, const char *text);
 
+/* Does the answer of a daemon's HTTP server have this text? The answer is in `said`. */
+bool cluster_page_has(struct cluster *self, int index, const char *daemon, const char *path,
+                      const char *text);
+
 /* cluster_open and cluster_start. The second function also waits until the first node says `ok`. */
 void cluster_open_started(struct cluster *self, int count);
 void cluster_open_healthy(struct cluster *self, int count);

@@ -41,6 +41,7 @@ struct world {
     uint32_t leader;   /* the leader that it names; 0: itself */
     uint32_t caught_up;
     uint64_t bytes;
+    uint32_t unready; /* a bit for each node that the last verdict calls catching up */
     struct buf text;
     struct buf words; /* the texts and remedies of the last verdict */
 };
@@ -200,6 +201,11 @@ static const char *health(struct world *self)
     health_decide(&input, &self->memory, &verdict);
     struct span packed = pb_find_bytes(buf_span(&verdict), VERDICT__HEALTH);
     ck_assert_int_eq(SCAN_UNPACK(packed, railgun__health, &message), 0);
+    self->unready = 0;
+    for (uint32_t node = 1; node <= NODES; node++) {
+        bool lags = view_has_number(verdict_view(buf_span(&verdict)).catching_up, node);
+        self->unready |= (uint32_t) lags << node;
+    }
     buf_reset(&self->text);
     buf_reset(&self->words);
     buf_append_text(&self->text, message->state);
@@ -233,6 +239,16 @@ TEST_WITH(world, a_cluster_without_faults_is_ok_also_while_a_stream_moves)
     ck_assert_str_eq(health(world), "ok");
     place(world->catalog, 4);
     ck_assert_str_eq(health(world), "ok");
+}
+
+TEST_WITH(world, a_new_replica_keeps_its_node_unready_only_if_the_stream_lacks_one)
+{
+    place(world->catalog, 4);
+    ck_assert_str_eq(health(world), "ok");
+    ck_assert_uint_eq(world->unready, 0);
+    lose_node(world, 3);
+    ck_assert_str_eq(health(world), "degraded node_down:3 replica_missing:3");
+    ck_assert_uint_eq(world->unready, 1U << 3 | 1U << 4);
 }
 
 TEST_WITH(world, a_hung_logd_counts_as_down_whatever_the_leader_says)

@@ -138,6 +138,7 @@ TEST_WITH(site, a_new_leader_goes_on_with_the_time_down_that_the_catalogue_has)
     uint32_t down_s;
     begin_quiet(site, 4);
     add_streams(site, 1, "012", GB);
+    (void) pass(site, 10 * MINUTE); /* a leader that has lasted saves once a minute */
     set_up(site, 1, false);
     (void) pass(site, 50);
     ck_assert(!plan_saves_down(&site->plan, &site->results[1], &down_s));
@@ -147,6 +148,21 @@ TEST_WITH(site, a_new_leader_goes_on_with_the_time_down_that_the_catalogue_has)
     site->input.now_ms += 3600 * 1000; /* without a leader */
     ck_assert_uint_eq(pass(site, 5 * MINUTE - 10), 0);
     ck_assert_uint_eq(pass(site, 10), 1);
+}
+
+TEST_WITH(site, frequent_elections_do_not_postpone_the_repair)
+{
+    uint32_t down_s;
+    begin_quiet(site, 4);
+    add_streams(site, 1, "012", GB);
+    set_up(site, 1, false);
+    for (unsigned second = 30; second <= REPAIR_AFTER; second += 30) {
+        history_release(&site->history);
+        ck_assert_uint_eq(pass(site, 30), second == REPAIR_AFTER);
+        if (plan_saves_down(&site->plan, &site->results[1], &down_s)) {
+            site->nodes[1].saved_down_s = down_s;
+        }
+    }
 }
 
 TEST_WITH(site, a_node_is_forgotten_when_it_is_empty_and_was_removed_or_down_for_three_days)

@@ -70,6 +70,19 @@ TEST(three_nodes_vote_if_there_are_three)
     ck_assert_str_eq(voters(group_of(8)), "1 2 3");
 }
 
+TEST(a_new_leader_replaces_a_voter_that_the_catalogue_knows_to_be_down_for_long)
+{
+    struct group *group = group_of(4);
+    ck_assert_str_eq(voters(group), "1 2 3");
+    group->states[1] = VOTERS_DOWN;
+    group->nodes.nodes[1].down_s = VOTERS_AWAY_MS / 1000 - 1;
+    voters_give_up(&group->nodes, VOTERS_AWAY_MS, group->states);
+    ck_assert_str_eq(voters(group), "1 2 3");
+    group->nodes.nodes[1].down_s++;
+    voters_give_up(&group->nodes, VOTERS_AWAY_MS, group->states);
+    ck_assert_str_eq(voters(group), "1 3 4");
+}
+
 /* At level 2, all nodes were in the group. */
 TEST(learners_of_old_data_leave_the_group)
 {

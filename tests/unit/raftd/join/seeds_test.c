@@ -115,3 +115,36 @@ TEST(an_empty_node_does_not_choose_between_two_clusters)
     set_cluster(&seeds.items[2], 2);
     check(&seeds, SEEDS_WAIT, "b:7480 and c:7480 are in different clusters");
 }
+
+TEST(a_node_that_knows_its_cluster_joins_only_that_one_and_founds_none)
+{
+    const struct uuid cluster = {{7}};
+    struct seeds seeds = three_empty(8);
+    LOCAL_BUF(reason);
+    ck_assert_int_eq(seeds_advise_return(&seeds, &cluster, "it", &reason), SEEDS_WAIT);
+    set_cluster(&seeds.items[1], 6);
+    ck_assert_int_eq(seeds_advise_return(&seeds, &cluster, "it", &reason), SEEDS_WAIT);
+    ck_assert_ptr_nonnull(strstr(buf_text(&reason), "b:7480 (is in another cluster"));
+    set_cluster(&seeds.items[1], 6);
+    set_cluster(&seeds.items[2], 7);
+    ck_assert_int_eq(seeds_advise_return(&seeds, &cluster, "it", &reason), SEEDS_JOIN);
+    ck_assert(uuid_is_nil(&seeds.items[1].cluster));
+}
+
+TEST(of_two_clusters_the_right_one_has_the_id_or_else_more_seeds)
+{
+    const struct uuid large = {{7}};
+    const struct uuid small = {{6}};
+    const struct uuid none = {{0}};
+    struct seeds seeds = three_empty(8);
+    LOCAL_BUF(problem);
+    set_cluster(&seeds.items[0], 7);
+    ck_assert(!seeds_judge_member(&seeds, &large, &none, &problem) && problem.size == 0);
+    set_cluster(&seeds.items[1], 6);
+    ck_assert(seeds_judge_member(&seeds, &large, &none, &problem));
+    set_cluster(&seeds.items[2], 7);
+    ck_assert(!seeds_judge_member(&seeds, &large, &none, &problem));
+    ck_assert(seeds_judge_member(&seeds, &small, &none, &problem));
+    ck_assert(!seeds_judge_member(&seeds, &small, &small, &problem));
+    ck_assert(seeds_judge_member(&seeds, &large, &small, &problem));
+}
