@@ -9,7 +9,7 @@ cd "$(dirname "$0")"
 #   kubectl apply -f docker/statefulset.yaml
 # Programs need a token. This adds a user, and prints its connection string:
 #   kubectl exec railgun-0 -c frontd -- adminctl user add shop --role write,consume,admin
-# To upgrade, change only the images: applying this file also sets who may connect.
+# To upgrade, change only the images: applying this file also sets who may connect, and the number of pods.
 # Made from docker/chart by docker/render.sh.
 EOF
     helm template railgun chart | sed '/^# Source: /d'

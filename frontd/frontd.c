@@ -601,6 +601,7 @@ static void frontd_list_files(const void *values, struct buf *out)
     const char *files[] = {settings->tls_certificate,
                            settings->tls_key,
                            settings->tls_client_ca,
+                           settings->kafka_published_brokers,
                            settings->oidc.ca_file,
                            discovery_file(&settings->oidc),
                            zones[0] != '\0' ? STR_FORMAT(PATH_MAX, "%s/./Europe", zones) : NULL};

@@ -1,6 +1,6 @@
 # Installing, packages and images. PREFIX (or prefix) and DESTDIR work as usual; below a PREFIX in a
 # home directory no root is needed.
-.PHONY: install uninstall deb check-deb check-debian pods chart
+.PHONY: install uninstall deb check-deb check-debian pods chart kubernetes
 
 PREFIX ?= /usr/local
 prefix ?= $(PREFIX)
@@ -70,7 +70,10 @@ check-deb: ## install, upgrade, remove and purge the packages in a small Debian 
 check-debian: ## run demo, check, deb and install on a new DEBIAN (trixie), as a user with sudo (needs root)
 	@bash tests/packages/debian.sh $(or $(DEBIAN),trixie) 'make demo; make check; make deb; make install PREFIX=~/.local; \
 	    sudo make install; cc examples/producer.c $$(pkg-config --cflags --libs railgun); ldd a.out | grep /usr/local'
-pods: ## build the container images, run a node as a pod, and three that form a cluster; kill some while they are used (needs root)
+pods: ## build the container images, and run them with podman and Compose; kill some while they are used (needs root)
 	@bash tests/pods/run.sh
 chart: ## give the Helm chart to an API server of Kubernetes, which checks it (needs root)
 	@bash tests/pods/chart.sh
+kubernetes: ## run the Helm chart on three kubelets, and upgrade, scale and damage it under load (needs root)
+	@$(BUILD_NOW) BUILD=release programs
+	@bash tests/pods/kubernetes.sh build/release/bin

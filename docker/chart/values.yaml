@@ -6,7 +6,8 @@
 nameOverride: ""
 fullnameOverride: ""
 # Number of nodes. With three or more, any one may fail.
-replicas: 3
+# "": three in a new installation; an upgrade keeps what is installed.
+replicas: ""
 # Containers of these daemons in each pod, up to 16.
 routerds: 1
 frontds: 1
@@ -15,12 +16,21 @@ frontds: 1
 machines: false
 # How long a pod that is scaled away may take to move its replicas to the others.
 scaleDownSeconds: 3600
+# How long a pod that stops goes on serving, until services and load balancers have dropped it.
+stopDelaySeconds: 5
+# How long a new pod must be ready before the next one stops: the time for which DNS is cached.
+minReadySeconds: 30
+# The end of the names of services, for the certificates.
+clusterDomain: cluster.local
 # Let the pods read the zone of their machine from the API of Kubernetes. That needs a ClusterRole,
 # and is only needed before Kubernetes 1.35.
 readMachines: false
 # The images are IMAGES/raftd:TAG, IMAGES/logd:TAG and so on. Write a tag like "1.10" in quotes.
 images: railgun
-tag: latest
+# "": the chart's version.
+tag: ""
+# Pins images, such as {raftd: "sha256:...", logd: "sha256:..."}.
+digests: {}
 # A Secret whose key "secret" has at least 32 random characters.
 secret: railgun
 # What programs without a token may do: a role, or "none". See docs/operate/security.md.
@@ -58,6 +68,12 @@ push:
   enabled: true
   # Private networks that pushes may reach, such as "10.96.0.0/12". See docs/use/push.md.
   allow: ""
+# Users, such as {shop: {roles: [write], rules: ["deny pub stream:pay.#"]}}. Each gets its connection
+# string in the Secret NAME-user-USER. Further keys: `secret`, for another name, and `namespace`.
+users: {}
+# Streams with the fields of etc/streams.conf, such as {orders: {max_age: 30d, groups: {billing: {}}}}.
+# Further key: `namespace`. To change a field later, raise the `version` beside it.
+streams: {}
 storage:
   size: 20Gi
   # "": the default of the cluster.
@@ -70,7 +86,14 @@ config: {}
 # Such as {requests: {cpu: 100m}, logd: {requests: {cpu: 2}}}: for each container, and then for those
 # of one daemon, as in `config`. A memory limit here replaces that of `memory`, and a larger request
 # raises it. A pod has six containers or more, so give a CPU limit only together with a request.
+# The default requests are for light work: 0.38 CPUs and 1.3 GiB for a pod without a gateway.
 resources: {}
+# Such as {liveness: {failureThreshold: 12}, logd: {startup: {failureThreshold: 7200}}}: times and
+# thresholds of the probes liveness, readiness and startup, for each container and then for one daemon.
+probes: {}
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
 
 serviceAccount:
   # false: the account exists already.
@@ -83,6 +106,34 @@ service:
   # "": ClusterIP.
   type: ""
   annotations: {}
+# For clients outside Kubernetes. They always need a token and TLS.
+external:
+  # NodePort or LoadBalancer; "": off.
+  type: ""
+  # The name by which they reach the load balancer, or the machines.
+  host: ""
+  # With NodePort: the port for native and HTTP clients. The other ports follow it.
+  firstNodePort: 30470
+  # With `kafka`: HOST or HOST:PORT of each pod, in their order. A pod without an entry has the name
+  # POD.HOST with LoadBalancer, and a port of its own at `host` with NodePort.
+  brokers: []
+  # For each of these services; `spec` takes fields such as loadBalancerSourceRanges.
+  annotations: {}
+  spec: {}
+# For the Prometheus Operator.
+podMonitor:
+  enabled: false
+  labels: {}
+  # "": that of Prometheus.
+  interval: ""
+# Only the pods themselves may reach the ports between nodes.
+networkPolicy:
+  enabled: false
+  # Who may reach the ports for clients, and those of the metrics: the `from` of a rule; []: anybody.
+  clients: []
+  metrics: []
+# Further objects, as maps or texts. They may contain templates.
+extraObjects: []
 # For all objects except the volume claims.
 commonLabels: {}
 

@@ -91,6 +91,10 @@ static const struct conf_key keys[] = {
      false,
      "Like listen.advertise, only for these clients. `adminctl node announce` replaces it while "
      "the node runs."},
+    {"kafka_published.brokers", CONF_STRING, AT(kafka_published_brokers), "", 0, 4096, false,
+     "In a cluster: file with the addresses that these clients get. Each line has the HOST:PORT "
+     "that a broker advertises on kafka.port, a space, and its published HOST:PORT. A broker "
+     "without a line gets kafka_published.advertise. Changes apply at once."},
     {"amqp.enabled", CONF_BOOL, AT(amqp.is_enabled), "false", 0, 0, false,
      "Serve AMQP clients instead of native ones. Set it for one instance, not in the shared file."},
     {"amqp.port", CONF_NUMBER, AT(amqp.port), "5672", 0, 65535, false,
@@ -118,8 +122,9 @@ static const struct conf_key keys[] = {
     {"tls.key", CONF_STRING, AT(tls_key), "", 0, 4096, false,
      "File with the key of tls.certificate, without a password. Both are PEM or DER."},
     {"tls.names", CONF_STRING, AT(tls_names), "", 0, 2048, false,
-     "Up to 8 further names or addresses for the cluster's certificate, separated by commas, such "
-     "as that of a load balancer. NATS, Kafka and AMQP clients check them."},
+     "Further names or addresses for the cluster's certificate, separated by commas, such as that "
+     "of a load balancer. HTTP, NATS, Kafka and AMQP clients check them. A certificate has room "
+     "for 16 names, of which a node usually takes 5."},
     {"tls.lifetime", CONF_DURATION, AT(tls_life_ms), "30 days", 1000, UINT64_C(31536000000), false,
      "How long the certificates that the cluster makes are valid. Each is renewed after a third "
      "of this time."},

@@ -57,6 +57,7 @@ struct settings {
     struct gateway_settings nats_websocket;
     struct gateway_settings kafka;
     struct gateway_settings kafka_published;
+    char *kafka_published_brokers; /* a file; "": none */
     uint64_t kafka_partitions;
     uint64_t kafka_session_ms;
     uint64_t kafka_offsets_ms;

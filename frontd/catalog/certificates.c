@@ -22,6 +22,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/base/published.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/conn/conn.h"
@@ -49,6 +50,7 @@ struct certificates {
     uint64_t signed_us;      /* when the certificates were signed, by the wall clock; 0: never */
     struct client_ca *client_ca; /* NULL: none is set */
     size_t withdrawn;            /* connections that its last change has ended */
+    struct advertised published; /* this broker in kafka_published.brokers, as last requested */
     bool is_asking;
     bool is_outdated; /* the request in flight is outdated: ask again after its answer */
 };
@@ -135,6 +137,18 @@ const char *certificates_problem(const struct certificates *self)
     return own[0] == '\0' && self->client_ca != NULL ? client_ca_problem(self->client_ca) : own;
 }
 
+/* The address of this broker according to kafka_published.brokers; empty without that file. */
+static struct advertised own_published(const struct frontd *frontd)
+{
+    LOCAL_BUF(lines);
+    if (!published_has_file(frontd->settings)) {
+        return (struct advertised){0};
+    }
+    (void) published_load(frontd->settings, &lines); /* else the shared address counts */
+    return published_find(frontd->settings, buf_span(&lines),
+                          catalog_watch_view(buf_span(&frontd->gateways)).kafka);
+}
+
 static void look_fire(struct wheel_timer *timer, void *ud)
 {
     struct certificates *self = ud;
@@ -143,6 +157,10 @@ static void look_fire(struct wheel_timer *timer, void *ud)
     }
     if (self->client_ca != NULL) {
         clients_look(self);
+    }
+    if (self->signed_us != 0 &&
+        strcmp(own_published(self->frontd).host, self->published.host) != 0) {
+        certificates_renew(self);
     }
     loop_timer_start(self->frontd->loop, timer, LOOK_MS);
 }
@@ -269,12 +287,13 @@ void certificates_renew(struct certificates *self)
     (void) advertise_parse(or_empty(frontd->settings->amqp.advertise), &amqp);
     struct advertised published;
     (void) advertise_parse(or_empty(frontd->settings->kafka_published.advertise), &published);
+    self->published = own_published(frontd);
     const char *own = frontd->settings->listen_address;
     bool is_everywhere = own[strspn(own, "0.:")] == '\0';
-    const char *names[] = {"localhost", "127.0.0.1",     "::1",
-                           host,        advertised.host, is_everywhere ? "" : own,
-                           nats.host,   kafka.host,      websocket.host,
-                           amqp.host};
+    const char *names[] = {"localhost", "127.0.0.1",         "::1",
+                           host,        advertised.host,     is_everywhere ? "" : own,
+                           nats.host,   kafka.host,          websocket.host,
+                           amqp.host,   self->published.host};
     pb_append_bytes(&meta, CATALOG_SIGN__PUBLIC_KEY, buf_span(&key));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (names[i][0] != '\0') {
@@ -358,7 +377,7 @@ struct certificates *certificates_new(struct frontd *frontd)
     if (or_empty(frontd->settings->tls_client_ca)[0] != 0) {
         self->client_ca = client_ca_new(self->tls, frontd->settings->tls_client_ca);
     }
-    if (self->company != NULL || self->client_ca != NULL) {
+    if (self->company != NULL || self->client_ca != NULL || published_has_file(frontd->settings)) {
         look_fire(&self->look_timer, self);
     }
     owner_on_end(frontd->owner, certificates_end, self);

@@ -7,10 +7,10 @@
 #include "common/base/str.h"
 #include "common/run/advertise.h"
 #include "common/run/log.h"
-#include "common/store/fs.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/base/published.h"
 #include "frontd/conn/listener.h"
 #include "frontd/rgp/frames.h"
 
@@ -145,6 +145,12 @@ static int sides_open(struct ports *self, const struct gateway_module *const *mo
 int ports_check(const struct settings *settings, struct buf *problem)
 {
     struct advertised advertised;
+    LOCAL_BUF(lines);
+    if (!published_load(settings, &lines)) {
+        buf_append_text(problem,
+                        "kafka_published.brokers: must be a text file that frontd can read");
+        return ERR_BAD_CONFIG;
+    }
     const char *cause = advertise_parse(settings->amqp.advertise, &advertised);
     const char *side = side_number(&settings->amqp_tls, 0) > UINT16_MAX       ? "amqp_tls"
                        : side_number(&settings->amqp_monitor, 0) > UINT16_MAX ? "amqp_monitor"
@@ -193,21 +199,9 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
     return result == 0 && settings->amqp.is_enabled ? sides_open(self, modules, settings) : result;
 }
 
-/* The file is read each time, so a new address holds as soon as the command has written it. */
-bool ports_find_published(const struct frontd *frontd, uint16_t number, char *out, size_t capacity)
+bool ports_is_published(const struct frontd *frontd, uint16_t number)
 {
-    if (frontd->ports == NULL || number == 0 || number != frontd->ports->published_number) {
-        return false;
-    }
-    const struct settings *settings = frontd->settings;
-    struct advertised told;
-    LOCAL_BUF(text);
-    if (fs_load(settings->daemon.run_dir, ADVERTISE_FILE, ADVERTISE_TEXT_SIZE, &text) != 0 ||
-        advertise_parse(buf_text(&text), &told) != NULL || told.host[0] == '\0') {
-        (void) advertise_parse(settings->kafka_published.advertise, &told); /* it was checked */
-    }
-    advertise_format(&told, number, out, capacity);
-    return true;
+    return frontd->ports != NULL && number != 0 && number == frontd->ports->published_number;
 }
 
 const struct listener *ports_listener(const struct frontd *frontd, const char *name)

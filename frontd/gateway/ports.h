@@ -34,7 +34,7 @@ void ports_report(const struct ports *self, struct buf *out); /* accepts NULL */
  * module is off or this frontd drains. */
 const struct listener *ports_listener(const struct frontd *frontd, const char *name);
 
-/* Is this the number of Kafka's second port? Then write the host:port that its clients are told. */
-bool ports_find_published(const struct frontd *frontd, uint16_t number, char *out, size_t capacity);
+/* Is this the number of Kafka's second port? */
+bool ports_is_published(const struct frontd *frontd, uint16_t number);
 
 #endif

@@ -1,10 +1,15 @@
 """Kafka's second port tells its clients another address than the first one does."""
 
 import re
+import socket
+import ssl
 import subprocess
+import tempfile
+from pathlib import Path
 
-from gateway_node import Node, main, run, wait_for
+from gateway_node import PATIENCE, Node, main, run, wait_for
 
+PORTS = "--nats-port", "0", "--kafka-port", "0"
 SECOND = {
     "RAILGUN_FRONTD_KAFKA_PUBLISHED_ENABLED": "true",
     "RAILGUN_FRONTD_KAFKA_PUBLISHED_PORT": "0",
@@ -44,6 +49,48 @@ def test_only_the_second_port_tells_an_address_that_is_given_while_running(_: No
         node.up()
         assert told(node, "kafka") == "localhost:3"
         assert told(node, "kafka_published") == "localhost:4"
+
+
+def brokers(node: Node, port: str) -> list[str]:
+    return re.findall(r"broker \d at (\S+)", run("kcat", "-b", node.address(port), "-L"))
+
+
+def is_certified(node: Node, name: str) -> bool:
+    context = ssl.create_default_context(cadata=node.adminctl("cert", "ca"))
+    host, port = node.address("kafka_published").split(":")
+    with socket.create_connection((host, int(port)), PATIENCE) as raw:
+        try:
+            context.wrap_socket(raw, server_hostname=name).close()
+        except ssl.SSLCertVerificationError:
+            return False
+    return True
+
+
+def test_a_file_has_the_published_addresses_of_all_brokers(_: Node) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        file = Path(folder, "brokers")
+        env = SECOND | {
+            "RAILGUN_FRONTD_KAFKA_PUBLISHED_BROKERS": str(file),
+            "RAILGUN_FRONTD_KAFKA_PUBLISHED_ADVERTISE": "localhost:9",
+            "RAILGUN_RAFTD_CLUSTER_ADVERTISE": "127.0.0.1",
+        }
+        file.touch()
+        with Node(*PORTS, "--cluster-port", "24700", env=env) as one:
+            token = one.adminctl("cluster", "token").strip()
+            with Node(*PORTS, "--cluster-port", "24800", "--join", token, env=env) as two:
+                inner = [one.address("kafka"), two.address("kafka")]
+                wait_for(lambda: brokers(one, "kafka") == brokers(two, "kafka") == inner)
+                assert brokers(one, "kafka_published") == ["localhost:9"] * 2
+
+                file.write_text(f"{inner[0]} PLAINTEXT://localhost:1\n{inner[1]} 127.0.0.3:2\n")
+                assert brokers(one, "kafka_published") == ["localhost:9", "127.0.0.3:2"]
+
+                file.write_text(f"\n{inner[1]}  127.0.0.3:2\r\n{inner[0]} 127.0.0.2:1")
+                for node in one, two:
+                    assert brokers(node, "kafka_published") == ["127.0.0.2:1", "127.0.0.3:2"]
+                    assert brokers(node, "kafka") == inner
+                wait_for(lambda: is_certified(one, "127.0.0.2") and is_certified(two, "127.0.0.3"))
+                assert not is_certified(one, "127.0.0.3")
 
 
 def test_the_second_port_is_off_by_default(node: Node) -> None:

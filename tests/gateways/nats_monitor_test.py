@@ -108,6 +108,14 @@ def test_streams_and_consumers_have_the_figures_of_the_api(node: Node) -> None:
         assert monitor.status(f"healthz?account=$G&stream={rest}") == status
 
 
+def test_the_client_port_accepts_the_names_of_the_certificate_as_host(node: Node) -> None:
+    address = (node.dir / "run/frontd-0.address").read_text().strip()
+    for host, status in ("nats.shop.svc:7470", 200), ("x.example", 403):
+        with closing(http.client.HTTPConnection(address, timeout=PATIENCE)) as link:
+            link.request("GET", "/v1/streams", headers={"Host": host})
+            assert link.getresponse().status == status
+
+
 def test_wrong_requests_are_refused(node: Node) -> None:
     monitor = Monitor(node)
     for path in "jsz?streams=x", "connz?sort=x", "connz?limit=x", "healthz?stream=a", "varz?%":

@@ -21,7 +21,7 @@ dist) # its argument is the processor of a cross build
     ;;
 qemu) packages="$packages $check qemu-user-static" ;;
 packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev python3-pika" ;;
-pods) packages="podman curl iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev python3-pika" ;;
+pods) packages="podman curl iptables openssl python3 buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns conntrack containernetworking-plugins gcc libc6-dev kcat libnats-dev python3-pika python3-confluent-kafka python3-dev" ;;
 caches) packages="$packages $check redis-server memcached" ;;
 java) packages="default-jdk-headless maven" ;;
 frameworks)

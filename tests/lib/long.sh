@@ -24,6 +24,7 @@ arm64           arm-release
 arm64           arm-unit
 pods            pods
 pods            chart
+pods            kubernetes
 stores          store
 stores          caches
 debian-12       check-debian DEBIAN=bookworm

@@ -39,3 +39,18 @@ extraEnv: [{name: NUMBER, value: 5000000}, {name: IP, valueFrom: {fieldRef: {fie
 extraEnvFrom: [{secretRef: {name: proxy}}]
 extraVolumes: [{name: archive, persistentVolumeClaim: {claimName: archive}}]
 extraVolumeMounts: [{name: archive, mountPath: /mnt/archive}]
+digests: {logd: "sha256:0000000000000000000000000000000000000000000000000000000000000000"}
+probes:
+  liveness: {failureThreshold: 12}
+  logd: {startup: {failureThreshold: 7200}}
+podDisruptionBudget: {maxUnavailable: 2}
+networkPolicy:
+  enabled: true
+  clients: [{namespaceSelector: {matchLabels: {team: shop}}}]
+external:
+  type: LoadBalancer
+  host: streams.example
+  brokers: [192.0.2.1, "b.example:443"]
+  spec: {loadBalancerSourceRanges: [192.0.2.0/24]}
+extraObjects:
+  - {apiVersion: v1, kind: ConfigMap, metadata: {name: "{{ .Release.Name }}-extra"}, data: {release: "{{ .Release.Name }}"}}

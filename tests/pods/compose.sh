@@ -8,11 +8,8 @@ if ! docker-compose version 2> /dev/null | grep -q 'Docker Compose'; then
     printf 'skipped: the Compose file, which needs docker-compose 2 or newer\n0 passed, 0 failed\n'
     exit
 fi
-passed=0 failed=0
-report() { # report CODE TEXT
-    if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED Compose: $2"; fi
-}
-wait_for() { for _ in $(seq 150); do "$@" > /dev/null 2>&1 && return; sleep 0.2; done; return 1; }
+. tests/pods/lib.sh
+subject=Compose
 dir=$(mktemp -d)
 unset DOCKER_CONTEXT
 export DOCKER_HOST=unix://$dir/podman.sock
@@ -56,5 +53,4 @@ report $? "a node with a container for each daemon works"
 compose exec -T frontd test ! -e /var/lib/railgun/raftd < /dev/null
 report $? "frontd does not see the files of raftd"
 [ "$failed" -eq 0 ] || { tail -n 5 "$dir/log"; compose logs --tail 5; }
-echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+finish

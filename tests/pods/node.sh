@@ -3,11 +3,8 @@
 # network of another container. Called by run.sh, inside its namespaces.
 # Prints what failed; ends with "N passed, N failed".
 set -uo pipefail
-passed=0 failed=0
-report() { # report CODE TEXT
-    if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED image: $2"; fi
-}
-wait_for() { for _ in $(seq 150); do "$@" > /dev/null 2>&1 && return; sleep 0.2; done; return 1; }
+. tests/pods/lib.sh
+subject=image
 image=railgun/railgun address=10.79.0.11 open=RAILGUN_FRONTD_INSECURE_LISTEN=true
 dir=$(mktemp -d)
 remove() { podman rm --force --volumes --time 0 "$@" > /dev/null 2>&1; }
@@ -85,5 +82,4 @@ done
 chown 1234 "$dir/data"
 start --user 1234:1234 -v "$dir/data:/var/lib/railgun"
 report $? "any user can use a folder of their own"
-echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+finish

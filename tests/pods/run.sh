@@ -1,42 +1,22 @@
 #!/bin/bash
 # run: builds the images of docker/, runs docker/pod.yaml with podman and publishes while a daemon
-# is killed, and lets NATS and Kafka clients in. Then three.sh runs the three pods of the chart,
-# compose.sh the two files for Compose, and node.sh the default image.
+# is killed, and lets NATS and Kafka clients in. Then compose.sh runs the two files for Compose,
+# and node.sh the default image.
 # Ends with "N passed, N failed". Skipped where podman cannot run.
 # BUILT=FOLDER: put this folder of `make dist` into the images, instead of building it again.
 # Everything runs in namespaces of its own and ends with this script; only the images stay.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
-skip() { echo "skipped: $1"; echo "0 passed, 0 failed"; exit 0; }
+. tests/pods/lib.sh
 
 if [ "${1:-}" != inside ]; then
-    [ "$(id -u)" = 0 ] || skip "needs root"
-    unshare -m -p -n -f --mount-proc true 2> /dev/null || skip "this machine allows no namespaces"
+    need_namespaces
     sh tests/lib/deps.sh pods || skip "no podman"
-    export PATH=$PWD/build/pods/bin:$PATH
-    if [ ! -d build/pods ] && command -v micromamba > /dev/null; then # else their checks are skipped
-        micromamba create -y -q -p "$PWD/build/pods" -c conda-forge kubernetes-helm docker-compose > /dev/null 2>&1
-    fi
-    base=localhost/railgun/debian # made from packages: no image registry is needed
-    podman image exists $base || {
-        own=/usr/local/share/ca-certificates # behind a company's proxy, pip needs them
-        mmdebstrap --variant=minbase --customize-hook="[ ! -d $own ] || cp -r $own \"\$1$own\"" bookworm - 2> /dev/null |
-            podman import -q --change 'ENV PATH=/usr/sbin:/usr/bin:/sbin:/bin' - $base > /dev/null
-    } || skip "no Debian image"
+    use_conda_programs docker-compose || true # else its checks are skipped
     work=$(mktemp -d)
     trap 'rm -rf "$work"' EXIT
-    options="--isolation chroot --pull=never --network host"
-    # shellcheck disable=SC2086 # several words
-    printf 'FROM %s\nRUN apt-get update\n' $base | podman build $options - > "$work/build.log" 2>&1 ||
-        skip "no image can be built here: $(tail -n 1 "$work/build.log")"
-    if [ -n "${BUILT:-}" ]; then # this folder replaces the stage "build" of the Dockerfile
-        mkdir "$work/build"
-        cp -a "$BUILT" "$work/build/railgun"
-        cp docker/start.sh "$work/build/railgun/libexec/"
-        options="$options --build-context build=$work/build"
-    fi
-    BUILDER=podman DEBIAN=$base BUILD_OPTIONS=$options \
-        sh docker/build.sh > "$work/build.log" 2>&1 || { tail -n 20 "$work/build.log"; echo "0 passed, 1 failed"; exit 1; }
+    make_base_image bookworm || skip "no image can be built here: $(tail -n 1 "$work/build.log")"
+    build_images "${BUILT:-}" || { tail -n 20 "$work/build.log"; echo "0 passed, 1 failed"; exit 1; }
 
     # A container runtime that does not change the process limits, because not every machine allows
     # that.
@@ -59,10 +39,6 @@ EOF
     exit
 fi
 
-passed=0 failed=0
-report() { # report CODE TEXT
-    if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED $2"; fi
-}
 quiet() { "$@" 2>&1 | grep -v healthcheck; return "${PIPESTATUS[0]}"; }
 ctl() { podman run --rm -i --network pods -e RAILGUN_SERVER railgun/adminctl "$@"; }
 podman network create --subnet 10.77.0.0/24 pods > /dev/null || skip "no container network"
@@ -121,12 +97,10 @@ for container in frontd gateway; do
 done
 end > /dev/null 2>&1
 
-for script in "three.sh 4" "three.sh 6" compose.sh node.sh; do
-    # shellcheck disable=SC2086 # several words
-    three=$(bash tests/pods/$script)
-    sed '$d' <<< "$three" # what failed
-    read -r more _ wrong _ <<< "$(tail -n 1 <<< "$three")"
+for script in compose.sh node.sh; do
+    said=$(bash tests/pods/$script)
+    sed '$d' <<< "$said" # what failed
+    read -r more _ wrong _ <<< "$(tail -n 1 <<< "$said")"
     passed=$((passed + more)) failed=$((failed + ${wrong:-1}))
 done
-echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+finish

@@ -1,7 +1,18 @@
-#!/bin/sh
-# Starts raftd, before the other daemons of the pod.
-data=${POD_DATA:-/var/lib/railgun} run=${POD_RUN:-/run/railgun}
-account=${POD_ACCOUNT:-/var/run/secrets/kubernetes.io/serviceaccount}
+# start.sh: prepares the start of raftd, which is the first daemon of the pod. run.sh includes it.
+# shellcheck shell=sh disable=SC2154 # pod.sh sets the variables
+
+# Keeps the cluster's ID outside the volumes. A node that is given the ID never founds a cluster.
+# The version in the patch lets only the first pod succeed.
+remember_cluster() {
+    until [ -s "$data/raftd/cluster-id" ]; do sleep 1; done
+    until
+        known=$(api "$memory") && { [ -n "$(echo "$known" | field data cluster-id)" ] ||
+            printf '{"metadata": {"resourceVersion": "%s"}, "data": {"cluster-id": "%s"}}' \
+                "$(echo "$known" | field metadata resourceVersion)" "$(cat "$data/raftd/cluster-id")" |
+            patch "$memory" 2> /dev/null; }
+    do sleep 5; done
+}
+
 # An earlier pod has removed this node (stop.sh), so this one joins as a new node. The mark is first
 # copied out of the folder of frontd, because it must be the last thing to be deleted.
 if [ -e "$data/frontd/scaled-away" ]; then
@@ -13,10 +24,11 @@ if [ -e "$data/removed" ] && [ ! -e "$run/removed" ]; then
 fi
 mkdir -p "$data/frontd" # else Kubernetes makes it, for root
 if [ -z "${RAILGUN_RAFTD_CLUSTER_ZONE:-}" ] && [ -n "${POD_MACHINE:-}" ]; then
-    RAILGUN_RAFTD_CLUSTER_ZONE=$(sed 's/^/Authorization: Bearer /' "$account/token" |
-        curl -fsS -m 10 --retry 3 --cacert "$account/ca.crt" -H @- \
-            "${POD_API:-https://kubernetes.default.svc}/api/v1/nodes/$POD_MACHINE" |
-        tr -d ' \n' | sed -n 's|.*"topology.kubernetes.io/zone":"\([^"]*\)".*|\1|p')
+    RAILGUN_RAFTD_CLUSTER_ZONE=$(api "api/v1/nodes/$POD_MACHINE" --retry 3 | field metadata topology.kubernetes.io/zone)
     export RAILGUN_RAFTD_CLUSTER_ZONE
 fi
-exec raftd "$@"
+if [ -z "${POD_CLUSTER_ID:-}" ]; then
+    remember_cluster &
+elif raftd --print-config | grep -q '^    id = '; then # --reuse-values may keep an image without this key
+    export RAILGUN_RAFTD_CLUSTER_ID="$POD_CLUSTER_ID"
+fi

@@ -39,6 +39,7 @@
       "nats.enabled" "use the value nats"
       "kafka.enabled" "use the value kafka"
       "amqp.enabled" "use the value amqp"
+      "cluster.id" "the pods keep it in a ConfigMap"
       "cluster.machine" "use the value machines" }}
   {{- $all := dict }}
   {{- range $daemon := list "raftd" "tierd" "logd" "routerd" "pushd" "frontd" "gateway" }}
@@ -70,6 +71,7 @@
       "amqp" (dig "gateway" "amqp.port" "5672" $config)
       "amqpTls" (dig "gateway" "amqp_tls.port" "5671" $config)
       "amqpMonitor" (dig "gateway" "amqp_monitor.port" "15672" $config)
+      "kafkaExternal" (dig "gateway" "kafka_published.port" "19092" $config)
       "kafka" (dig "gateway" "kafka.port" "9092" $config) | toJson }}
 {{- end }}
 

@@ -77,13 +77,18 @@ static bool is_advertised(const char *setting, struct span name)
     return advertise_parse(setting, &advertised) == NULL && is_same(span_of(advertised.host), name);
 }
 
-static bool is_gateway_name(const struct settings *settings, struct span name)
+static bool is_in_tls_names(const struct settings *settings, struct span name)
 {
     for (struct span rest = span_of(settings->tls_names); rest.size != 0;) {
         if (is_same(str_trim(str_take(&rest, ',')), name)) {
             return true;
         }
     }
+    return false;
+}
+
+static bool is_gateway_name(const struct settings *settings, struct span name)
+{
     return is_advertised(settings->nats.advertise, name) ||
            is_advertised(settings->amqp.advertise, name) ||
            is_advertised(settings->nats_websocket.advertise, name);
@@ -112,7 +117,7 @@ static bool host_is_safe(const struct web_client *self, const char *host)
             return true;
         }
     }
-    return is_advertised(settings->listen_advertise, name) ||
+    return is_advertised(settings->listen_advertise, name) || is_in_tls_names(settings, name) ||
            (self->foreign != NULL && is_gateway_name(settings, name));
 }
 
@@ -136,8 +141,8 @@ static const char *host_problem(const struct web_client *self, const char *host)
         return "a push is no local program";
     }
     return host_is_safe(self, host) ? NULL
-                                    : "without a token, Host must be an address, localhost, the "
-                                      "name in listen.advertise, or one in http.origins";
+                                    : "without a token, Host must be an address, localhost, or a "
+                                      "name in listen.advertise, tls.names or http.origins";
 }
 
 void web_allow_origin(struct web_client *self)

@@ -9,6 +9,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/client_address.h"
 
+#include "frontd/base/published.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
 #include "frontd/gateway/ports.h"
@@ -33,23 +34,37 @@ static struct kafka_broker broker_at(struct kafka_call *call, int64_t id, const 
                                  .is_self = id == own_id(call->frontd)};
 }
 
+/* The address of this broker at which the client has reached it. */
+static union address reached_address(const struct kafka_call *call)
+{
+    union address reached = {0};
+    socklen_t size = sizeof(reached);
+    (void) getsockname(conn_fd(call->session->conn), &reached.any, &size); /* it is open */
+    return reached;
+}
+
+/* Name the broker that advertises `inner` to a client of the second port, whose number is `port`.
+ * `lines` come from published_load. */
+static struct kafka_broker published_broker(struct kafka_call *call, int64_t id, struct span inner,
+                                            struct span lines, uint16_t port)
+{
+    char text[ADVERTISE_TEXT_SIZE];
+    struct advertised found = published_find(call->frontd->settings, lines, inner);
+    advertise_format(&found, port, text, sizeof(text));
+    return broker_at(call, id, text);
+}
+
 /* Unless an address is set, the client gets the one at which it has reached this broker, because
  * that one works. Other brokers of a cluster name it differently, and clients would take that for a
  * move. */
-static struct kafka_broker own_broker(struct kafka_call *call, bool is_alone)
+static struct kafka_broker own_broker(struct kafka_call *call, union address reached, bool is_alone)
 {
     const struct settings *settings = call->frontd->settings;
     const struct listener *listener = ports_listener(call->frontd, "kafka");
     bool is_set = settings->listen_advertise[0] != '\0' || settings->kafka.advertise[0] != '\0';
     char text[ADDRESS_TEXT_SIZE];
-    union address reached = {0};
     union address own;
-    socklen_t size = sizeof(reached);
-    char published[ADVERTISE_TEXT_SIZE];
-    (void) getsockname(conn_fd(call->session->conn), &reached.any, &size); /* it is open */
-    if (ports_find_published(call->frontd, address_port(&reached), published, sizeof(published))) {
-        return broker_at(call, own_id(call->frontd), published);
-    }
+    socklen_t size = 0;
     if (listener != NULL && (is_set || !is_alone)) {
         return broker_at(call, own_id(call->frontd), listener_address(listener));
     }
@@ -140,7 +155,18 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, bool lis
     struct view_list nodes = kafka_nodes(frontd);
     size_t count = 0;
     struct kafka_broker *brokers = KAFKA_NEW(call, nodes.count + 1, struct kafka_broker);
-    brokers[count++] = own_broker(call, nodes.count <= 1);
+    union address reached = reached_address(call);
+    uint16_t port = address_port(&reached);
+    bool is_published = ports_is_published(frontd, port);
+    LOCAL_BUF(lines);
+    if (is_published) {
+        struct span own = catalog_watch_view(buf_span(&frontd->gateways)).kafka;
+        (void) published_load(frontd->settings, &lines); /* else the shared address counts */
+        brokers[count++] = published_broker(call, own_id(frontd), own, buf_span(&lines), port);
+    } else {
+        brokers[count++] = own_broker(call, reached, nodes.count <= 1);
+    }
+    bool maps_others = is_published && published_has_file(frontd->settings);
     /* A client learns about the cluster only after its login. A client on another machine cannot
      * use a loopback address, unless the ports are forwarded there. */
     const struct settings *settings = frontd->settings;
@@ -160,8 +186,10 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, bool lis
         }
         if (str_copy(address, sizeof(address), node.kafka) == 0 && address[0] != '\0' &&
             id != own_id(frontd) && (lists_all || kafka_is_live(frontd, id)) &&
-            (is_local || !client_address_is_loopback(address))) {
-            brokers[count] = broker_at(call, id, address);
+            (is_local || maps_others || !client_address_is_loopback(address))) {
+            brokers[count] = maps_others
+                                 ? published_broker(call, id, node.kafka, buf_span(&lines), port)
+                                 : broker_at(call, id, address);
             brokers[count].rack = rack;
             brokers[count].is_drained = is_drained;
             brokers[count++].is_out_of_reach = !kafka_is_live(frontd, id);
