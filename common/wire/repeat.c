@@ -35,6 +35,9 @@ static unsigned of_group_control(struct span body)
         return ALONE | REPEAT_IDEMPOTENT;
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
         return REPEAT_STAMPED | REPEAT_DETACHED;
+    case RAILGUN__GROUP_CONTROL__OP__DISCARD:
+    case RAILGUN__GROUP_CONTROL__OP__END:
+        return ALONE | REPEAT_REMOVES;
     default:
         return ALONE;
     }

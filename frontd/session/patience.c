@@ -1,6 +1,7 @@
 /* patience: see the header. Owns nothing. */
 #include "frontd/session/patience.h"
 
+#include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/repeat.h"
@@ -11,6 +12,7 @@ enum {
     TIMEOUT_MS_MAX = 300 * 1000, /* the daemons keep the result of a change for so long */
     /* A client that closes its connection sooner after a request has never wanted to wait. */
     GIVEN_UP_MS = 250,
+    LATE_MS = 1000, /* no client gives up sooner */
 };
 
 struct patience patience_of_input(const struct session *session, uint64_t timeout_ms)
@@ -18,6 +20,7 @@ struct patience patience_of_input(const struct session *session, uint64_t timeou
     uint64_t arrived_ms = conn_input_since_ms(session->conn);
     timeout_ms = timeout_ms != 0 ? timeout_ms : session->frontd->settings->request_timeout_ms;
     return (struct patience){.arrived_ms = arrived_ms,
+                             .read_ms = loop_now_ms(session->frontd->loop),
                              .deadline_ms = arrived_ms + min_u64(timeout_ms, TIMEOUT_MS_MAX)};
 }
 
@@ -57,4 +60,16 @@ const char *patience_problem(const struct session *session, const struct frame_v
     return view->corr != 0 && has_waited && conn_peer_has_closed(session->conn)
                ? "the client has closed its connection; nothing was done"
                : NULL;
+}
+
+bool patience_meets_newer_stream(const struct session *session, const struct frame_view *view,
+                                 uint64_t created_us)
+{
+    const struct patience *self = &session->patience;
+    if (self->read_ms <= self->arrived_ms + LATE_MS || self->is_awaited ||
+        (repeat_of_frame(view->field, view->body) & REPEAT_REMOVES) == 0) {
+        return false;
+    }
+    uint64_t age_ms = loop_now_ms(session->frontd->loop) - self->arrived_ms;
+    return created_us + age_ms * 1000 > clock_real_us();
 }

@@ -18,7 +18,8 @@ struct session;
 struct patience {
     uint64_t arrived_ms;
     uint64_t deadline_ms;
-    bool is_awaited; /* the client has sent its timeout, and waits on this connection until then */
+    uint64_t read_ms; /* when frontd took it from the socket; 0: not known */
+    bool is_awaited;  /* the client has sent its timeout, and waits on this connection until then */
 };
 
 /* The patience of a request that is taken from the connection's input just now. If `timeout_ms` is
@@ -33,6 +34,10 @@ void patience_extend(struct patience *self, const struct frontd *frontd);
 
 /* Why the frame must not begin any more; NULL: it may. */
 const char *patience_problem(const struct session *session, const struct frame_view *view);
+/* Would the frame remove records from a stream that was created while the frame lay unread in the
+ * socket? Its client has meant an earlier stream of that name, and may have given up. */
+bool patience_meets_newer_stream(const struct session *session, const struct frame_view *view,
+                                 uint64_t created_us);
 /* Is the frame a change with a deadline? */
 bool patience_applies(const struct session *session, const struct frame_view *view);
 

@@ -411,6 +411,9 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
         session_send_error_body(self, view->channel, view->corr, buf_span(&body));
         return FRAME_ANSWERED;
     }
+    if (patience_meets_newer_stream(self, view, stream->created_us)) {
+        return frame_refuse(self, view, ERR_NO_QUORUM, err_text(ERR_SUPERSEDED));
+    }
     *ret_stream = stream;
     return 0;
 }

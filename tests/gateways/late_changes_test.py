@@ -1,12 +1,13 @@
-"""A change that waits at a hung raftd does not undo what its client does after giving up.
+"""A change that waits at a hung daemon does not undo what its client does after giving up.
 
-A case is a generator. It prepares through a healthy node, and yields. While the raftd of another
+A case is a generator. It prepares through a healthy node, and yields. While a daemon of another
 node hangs, it sends its change there, and yields. It then gives up, changes the object through the
-healthy node, and yields. After the raftd has woken, it checks that its last word holds.
+healthy node, and yields. After the daemon has woken, it checks that its last word holds.
 """
 
 import json
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -107,7 +108,29 @@ def amqp_queue(hung: Node, healthy: Node) -> Iterator[None]:
         assert other.ready("by-amqp") == 1
 
 
-def run_cases(*cases: Case) -> None:
+def amqp_purge(hung: Node, healthy: Node) -> Iterator[None]:
+    with Wire(hung) as late, Wire(healthy) as other:
+        late.declare("purged")
+        yield
+        late.send(spec.Queue.Purge(queue="purged"))
+        yield
+        other.call(spec.Queue.Purge(queue="purged"))
+        other.declare("purged", ["kept"])
+        wait_for(lambda: other.ready("purged") == 1)
+        yield
+        late.read()
+        assert other.ready("purged") == 1
+
+
+def give_up(*_: Node) -> Iterator[None]:
+    """Only a change that is older than a second counts as late."""
+    yield
+    yield
+    time.sleep(2)
+    yield
+
+
+def run_cases(*cases: Case, daemon: str = "raftd") -> None:
     with cluster() as (hung, healthy):
         runs = [case(hung, healthy) for case in cases]
 
@@ -116,7 +139,7 @@ def run_cases(*cases: Case) -> None:
                 next(each, None)
 
         advance()
-        with hung.hang("raftd"):
+        with hung.hang(daemon):
             advance()
             advance()
         insist(hung, "stream ensure awake")  # it follows the late changes
@@ -166,6 +189,10 @@ def test_late_changes_of_roles_and_quotas_undo_nothing(_: Node) -> None:
             "quota ls",
         ),
     )
+
+
+def test_removals_that_wait_at_a_hung_gateway_undo_nothing(_: Node) -> None:
+    run_cases(give_up, amqp_queue, amqp_purge, daemon="frontd-15")
 
 
 if __name__ == "__main__":

@@ -138,6 +138,7 @@ static void limit_changes(struct amqp_channel *self)
                       (removes(self->running->id) || list_is_empty(&self->client->unstored));
     uint64_t since_ms = self->pause_ms != 0 ? self->repeats_since_ms : amqp_now_ms(self->client);
     self->call.patience = is_limited ? (struct patience){.arrived_ms = self->running->arrived_ms,
+                                                         .read_ms = self->running->read_ms,
                                                          .deadline_ms = since_ms + REPEAT_MS}
                                      : (struct patience){0};
 }
