@@ -255,7 +255,11 @@ data:
         RAILGUN_RAFTD_CLUSTER_ZONE=$(api "api/v1/nodes/$POD_MACHINE" --retry 3 | field metadata topology.kubernetes.io/zone)
         export RAILGUN_RAFTD_CLUSTER_ZONE
     fi
-    [ -n "${RAILGUN_RAFTD_CLUSTER_ID:-}" ] || remember_cluster &
+    if [ -z "${POD_CLUSTER_ID:-}" ]; then
+        remember_cluster &
+    elif raftd --print-config | grep -q '^    id = '; then # --reuse-values may keep an image without this key
+        export RAILGUN_RAFTD_CLUSTER_ID="$POD_CLUSTER_ID"
+    fi
   stop.sh: |
     #!/bin/sh
     # stop.sh [node]: the preStop hook of each container. It lets the daemon serve until the services
@@ -415,7 +419,7 @@ spec:
   template:
     metadata:
       labels: {"app":"railgun","app.kubernetes.io/instance":"railgun","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"railgun","app.kubernetes.io/version":"0.6.0"}
-      annotations: {"checksum/scripts":"655efb8d63697f7dac04a256560c30cf36c4e6b385df69375f23385bac6dae19","eks.amazonaws.com/skip-containers":"frontd,gateway"}
+      annotations: {"checksum/scripts":"39020f4d74044e7fa004294736b79ab95dc0a2306742f692b2cf83aea624db3d","eks.amazonaws.com/skip-containers":"frontd,gateway"}
     spec:
       # Only a pod that is scaled away may need so long. The scripts end any other within 160 s.
       terminationGracePeriodSeconds: 3600
@@ -473,7 +477,7 @@ spec:
               value: srv:_railgun._tcp.railgun-nodes
             - name: RAILGUN_RAFTD_CLUSTER_EXPECT
               valueFrom: {configMapKeyRef: {name: railgun-cluster, key: expect}}
-            - name: RAILGUN_RAFTD_CLUSTER_ID
+            - name: POD_CLUSTER_ID
               valueFrom: {configMapKeyRef: {name: railgun-cluster, key: cluster-id, optional: true}}
             - name: RAILGUN_RAFTD_CLUSTER_SECRET_FILE
               value: /etc/railgun/secret

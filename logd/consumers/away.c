@@ -22,6 +22,19 @@ uint64_t groups_history(const struct groups *self)
            stream_settings(self->stream)->epochs_above;
 }
 
+/* The group delivers nothing while it awaits a member. */
+static void await_member(struct member *member)
+{
+    member->hosted->awaited_count += !member->away.is_awaited;
+    member->away.is_awaited = true;
+}
+
+static void await_no_more(struct member *member)
+{
+    member->hosted->awaited_count -= member->away.is_awaited;
+    member->away.is_awaited = false;
+}
+
 /* --- writing Holders --- */
 
 static void note_left(struct hosted *hosted, uint64_t token)
@@ -147,7 +160,7 @@ void away_await_log(struct member *member)
     groups_sync_member(member->groups, member->token);
 }
 
-bool away_awaits_holder(struct member *member)
+bool away_awaits_holder(struct member *member, bool is_redelivery)
 {
     struct group *group = member->hosted->group;
     const struct hash64 *logged = group_replicated(group)->holders.by_token;
@@ -162,6 +175,9 @@ bool away_awaits_holder(struct member *member)
         away_note(member);
     }
     away_await_log(member);
+    if (is_redelivery) { /* otherwise the member that has failed would get the message again */
+        await_member(member);
+    }
     return true;
 }
 
@@ -170,6 +186,7 @@ void aways_log_applied(struct groups *self, uint64_t token)
     struct member *member = token_find(self, token);
     if (member != NULL) {
         member->away.may_get_messages = true;
+        await_no_more(member);
         group_await_log(member->hosted->group, &member->share, false);
         groups_touched(self, member->hosted);
     }
@@ -180,6 +197,7 @@ void away_set_token(struct member *member, uint32_t return_ms)
     bool was_noted = member->away.noted != 0;
     unnote(member);
     if (member->share.awaits_log) {
+        await_no_more(member);
         group_await_log(member->hosted->group, &member->share, false);
     }
     if (member->token != 0) {
@@ -226,18 +244,6 @@ static void absence_begin(struct member *member)
     group_go_away(member->hosted->group, &member->share);
 }
 
-static void await_return(struct member *member)
-{
-    member->away.is_awaited = true;
-    member->hosted->awaited_count++;
-}
-
-static void await_no_more(struct member *member)
-{
-    member->hosted->awaited_count -= member->away.is_awaited;
-    member->away.is_awaited = false;
-}
-
 static void absence_end(struct member *member)
 {
     await_no_more(member);
@@ -265,7 +271,7 @@ void away_begin(struct member *member)
     member_unlink(member);
     absence_begin(member);
     if (is_empty) {
-        await_return(member);
+        await_member(member);
     }
     groups_touched(member->groups, member->hosted);
 }
@@ -378,7 +384,7 @@ static void restore_one(struct groups *self, struct hosted *hosted,
         token_put(member, holder->token);
         member->away.return_ms = holder->return_ms;
         member->away.unsure_end = stream_stable_offset(self->stream);
-        await_return(member);
+        await_member(member);
         absence_begin(member);
     }
     groups_touched(self, hosted);

@@ -62,8 +62,8 @@ void away_note(struct member *member);
 /* The same if it has none yet, and should have one. */
 void away_note_first(struct member *member);
 /* Call it before a delivery. If it returns true, the member gets nothing until its Holder is in
- * the log. */
-bool away_awaits_holder(struct member *member);
+ * the log. Before a redelivery, its whole group waits. */
+bool away_awaits_holder(struct member *member, bool is_redelivery);
 /* Set share.awaits_log until all that was accepted so far is applied. The member has a token. */
 void away_await_log(struct member *member);
 /* That wait is over, also if the log has no room. */

@@ -345,8 +345,9 @@ static bool page_next(struct groups *self, struct hosted *hosted, uint64_t end,
 {
     struct group_page page;
     if (group_next(hosted->group, end, &page)) {
-        *ret_is_readable =
-            away_awaits_holder(member_of(page.member)) || page_deliver(self, hosted, &page);
+        *ret_is_readable = away_awaits_holder(member_of(page.member), page.is_again)
+                               ? hosted->awaited_count == 0
+                               : page_deliver(self, hosted, &page);
         return true;
     }
     return group_replicated(hosted->group)->limits.scans &&

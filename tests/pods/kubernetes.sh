@@ -186,7 +186,7 @@ restart_with_other_values() {
         [ -w /var/lib/railgun ] && ! grep -qs raftd /proc/[0-9]*/comm'
     report $? "frontd has its own folder, and sees nothing of raftd"
     for name in frontd tierd; do
-        ! kubectl exec railgun-0 -c $name -- adminctl doctor 2>&1 | grep -E 'no node runs|^(daemon|port|permission)|ead-only|adminctl:'
+        ! grep -E 'no node runs|^(daemon|port|permission)|ead-only|adminctl:' <<< "$(kubectl exec railgun-0 -c $name -- adminctl doctor 2>&1)"
         report $? "doctor works in the container $name"
     done
     start_load outside "$(secret shop external-server)" streams.test 30470 30471 30473 30474

@@ -328,7 +328,7 @@ static void handle_default(struct fake *fake, const struct frame_view *view)
     case BODY(PONG):
         break;
     default:
-        if (!fake_es_handle(fake, view)) {
+        if (!fake_es_handle(fake, view) && view->corr != 0) { /* other frames get no answer */
             fake_send_error(fake, view->channel, view->corr, -404, "not here");
         }
         break;

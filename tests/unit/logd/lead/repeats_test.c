@@ -146,6 +146,7 @@ static void take_lease(void)
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, log_detach, .lease = true);
     uint64_t ticket = rig_ask(0, TYPE(DETACH), CONSUMER, buf_span(&meta), NULL);
+    rig_settle();
     struct span given = cancel_ok_view(reply_of(ticket)).lease;
     ck_assert_uint_eq(given.size, sizeof(lease));
     memcpy(lease, given.data, given.size);
