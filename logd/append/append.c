@@ -322,6 +322,32 @@ static bool needs_entry(const struct publish *publish, const struct screening *s
     return publish->forwarded.index != 0 || (screening->count != 0 && !is_told);
 }
 
+/* Store a publish that has passed its checks, if there is room for it. */
+static enum publish_step publish_store(struct append *self, struct publish *publish,
+                                       struct screening *screening)
+{
+    struct answer_error refusal = {0};
+    refusal.error = publish_admit(self, publish, screening, &refusal);
+    if (refusal.error == 0 && needs_entry(publish, screening)) {
+        return publish_commit(self, publish, screening);
+    }
+    screening_undo(publish, screening);
+    if (refusal.error == 0) {
+        publish->count = 0;
+        publish_answer(self, publish);
+        return PUBLISH_GONE;
+    }
+    if (refusal.error == ERR_AGAIN) {
+        return PUBLISH_HELD;
+    }
+    if (refusal.error == ERR_WRONG_OFFSET && !refusal.has_key_offset) {
+        publish_refuse_offset(self, publish);
+    } else {
+        publish_refuse(self, publish, &refusal);
+    }
+    return PUBLISH_GONE;
+}
+
 static enum publish_step publish_propose(struct append *self, struct publish *publish)
 {
     struct stream *stream = publish->stream;
@@ -385,26 +411,7 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
                                               .detail = "a later publish is stored already"});
         return PUBLISH_GONE;
     }
-    struct answer_error refusal = {0};
-    refusal.error = publish_admit(self, publish, &screening, &refusal);
-    if (refusal.error == 0 && needs_entry(publish, &screening)) {
-        return publish_commit(self, publish, &screening);
-    }
-    screening_undo(publish, &screening);
-    if (refusal.error == 0) {
-        publish->count = 0;
-        publish_answer(self, publish);
-        return PUBLISH_GONE;
-    }
-    if (refusal.error == ERR_AGAIN) {
-        return PUBLISH_HELD;
-    }
-    if (refusal.error == ERR_WRONG_OFFSET && !refusal.has_key_offset) {
-        publish_refuse_offset(self, publish);
-    } else {
-        publish_refuse(self, publish, &refusal);
-    }
-    return PUBLISH_GONE;
+    return publish_store(self, publish, &screening);
 }
 
 int append_now(struct stream *stream, struct span batch)

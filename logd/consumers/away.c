@@ -262,8 +262,9 @@ static bool needs_its_epoch(const struct member *member)
 
 void away_begin(struct member *member)
 {
-    bool is_empty = member->hosted == NULL || ranges_total(member->share.held) == 0;
-    if (member->token == 0 || (is_empty && !needs_its_epoch(member))) {
+    bool may_return = member->hosted != NULL && member->token != 0;
+    bool is_empty = may_return && ranges_total(member->share.held) == 0;
+    if (!may_return || (is_empty && !needs_its_epoch(member))) {
         member_destroy(&member, false);
         return;
     }

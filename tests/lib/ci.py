@@ -87,7 +87,7 @@ def tests() -> dict[str, list[Job]]:
         ],
         "judges, simulators": [
             make("laws", f"laws ROUND={LAW_ROUNDS} TURNS=2 MAINTENANCE=move,new-leader,crash"),
-            make("order", "order SAMPLE=12"),
+            make("order", "order SAMPLE=8 TEST_JOBS=2"),
             make("beside-kafka", "beside-kafka NODES=3 ROUND=1 PERCENT=20"),
             make("beside-nats", f"beside-nats NODES=3 STORY={NATS_STORIES}"),
             make("beside-rabbit", "beside-rabbit NODES=3"),

@@ -42,6 +42,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from itertools import cycle
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -415,7 +416,8 @@ class Round:
         for _ in range(2):
             await_report().hit(signal.SIGKILL)
         await_report()
-        assert team.call(lambda: self.nodes[0].ask("group", "info", name, "reports"))["suspects"]
+        info = team.call(partial(self.nodes[0].ask, "group", "info", name, "reports"))
+        assert info["suspects"]
         publish("mails", ["short"] * 20)
         finish("mails pass the suspect of another group")
         publish("mails", ["crash"] + ["short"] * 20)

@@ -67,7 +67,10 @@ test("many timers are set in one call, and a due job can be revoked", async (t) 
   const timers = await jobs.scheduleAll(
     names.map((name, i) => ({ payload: "x".repeat(300), name, key: name, afterMs: i && 1e7 })));
   assert.deepEqual(timers.map(({ name }) => name), names);
-  for await (const _ of jobs.read({ follow: true })) break;
+  for await (const run of jobs.read({ follow: true })) {
+    assert.ok(run.offset);
+    break;
+  }
   assert.deepEqual([await jobs.revoke("cart.0"), await jobs.revoke("cart.1")], [1, 0]);
   await assert.rejects(jobs.revoke("cart.0"), { codeName: "NOT_FOUND" });
   assert.equal((await jobs.timers()).length, names.length - 2);

@@ -14,7 +14,7 @@ from railgun import Client, NewRecord, NewTimer, Stream
 
 Options = dict[str, Any]
 # For each option: its value, and other options that it needs.
-STREAM: dict[str, tuple[object, Options]] = {
+STREAM: dict[str, tuple[Any, Options]] = {
     "version": (7, {}), "description": ("d", {}), "max_age": (70, {}), "max_bytes": (7 << 20, {}),
     "max_records": (7, {}), "record_max_bytes": (7000, {}), "retention": ("acked", {}),
     "dedup": ("required", {}), "dedup_window": (70, {}), "dedup_max_ids": (7000, {}),
@@ -24,7 +24,7 @@ STREAM: dict[str, tuple[object, Options]] = {
     "compact_after": (70, {"per_key": 1}), "refuse_when_full": (True, {"max_records": 7}),
     "remove_acked": (True, {"retention": "acked"}), "timers": (True, {}),
 }
-GROUP: dict[str, tuple[object, Options]] = {
+GROUP: dict[str, tuple[Any, Options]] = {
     "version": (7, {}), "description": ("d", {}), "mode": ("keyed", {}), "start": ("latest", {}),
     "filter": ("a.*", {}), "ack_wait": (70, {}), "backoff": ([7], {}), "max_in_flight": (7, {}),
     "max_in_flight_member": (7, {}), "drain_timeout": (70, {}), "inactive_ttl": (7000, {}),
@@ -34,7 +34,7 @@ GROUP: dict[str, tuple[object, Options]] = {
 }
 RECORD: Options = {"key": "k", "id": "i", "headers": {"a": "b"}, "event_ms": 7, "is_null": True,
                    "ttl_ms": 70000, "replaces": True, "priority": 7}
-TIMER: dict[str, tuple[object, Options]] = {
+TIMER: dict[str, tuple[Any, Options]] = {
     "name": ("other", {}), "after": (7000, {"at": None}), "every": (7000, {}),
     "at": (datetime(2091, 1, 1, tzinfo=UTC), {}), "cron": ("@daily", {}),
     "zone": ("Asia/Tokyo", {"cron": "@daily"}), "key": ("k", {}), "id": ("i", {}),
@@ -68,7 +68,8 @@ def test_no_call_takes_an_unknown_option() -> None:
 def test_a_batch_takes_no_dictionary_of_options(client: Client) -> None:
     jobs = client.ensure_stream("dictionaries", timers=True)
     odd: Any = [{"payload": "x", "after": 60}]
-    for call in jobs.publish_batch, jobs.schedule_all:
+    calls: list[Callable[[Any], object]] = [jobs.publish_batch, jobs.schedule_all]
+    for call in calls:
         with pytest.raises(TypeError):
             call(odd)
     with pytest.raises(TypeError):
@@ -93,10 +94,11 @@ def test_each_setting_is_stored(node: Node, client: Client, stream: Stream) -> N
 
 
 def test_each_field_of_a_record_is_stored(node: Node, client: Client) -> None:
-    for way, publish in enumerate((
-            lambda table, fields: table.publish("", **fields),
-            lambda table, fields: table.publish_async("", **fields).result(),
-            lambda table, fields: table.publish_batch([NewRecord("", **fields)]))):
+    ways: list[Callable[[Stream, Options], object]] = [
+        lambda table, fields: table.publish("", **fields),
+        lambda table, fields: table.publish_async("", **fields).result(),
+        lambda table, fields: table.publish_batch([NewRecord("", **fields)])]
+    for way, publish in enumerate(ways):
         table = client.ensure_stream(f"fields-{way}", table=True, per_key=0)
         publish(table, {"key": "other"})
         publish(table, RECORD | {"is_null": False})
@@ -117,7 +119,8 @@ def test_each_field_of_a_timer_is_stored(client: Client) -> None:
             changes = [jobs.schedule("x", id="i", after=7000).change for _ in range(2)]
             assert changes == ["created", "unchanged"]
         else:  # a schedule is unchanged unless its times or its runs differ
-            before = base | needed | ({} if "cron" in needed or option == "cron" else {"every": 9})
+            period: Options = {} if "cron" in needed or option == "cron" else {"every": 9}
+            before = base | needed | period
             jobs.schedule("x", **before)
             assert jobs.schedule("x", **before | {option: value}).change != "unchanged", option
             timer = NewTimer("x", **before | {option: value})
