@@ -5,6 +5,7 @@
 #include <fcntl.h>
 
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/run/conf_text.h"
 #include "common/store/fs.h"
 #include "common/wire/cluster.h"
@@ -45,8 +46,8 @@ struct advertised published_find(const struct settings *settings, struct span li
     struct advertised found = {0};
     LOCAL_BUF(announced);
     while (lines.size != 0) {
-        struct span line = str_trim(str_take(&lines, '\n'));
-        if (span_equal(str_take(&line, ' '), inner) && parse(str_trim(line), &found)) {
+        struct span line = text_trim(str_take(&lines, '\n'));
+        if (span_equal(str_take(&line, ' '), inner) && parse(text_trim(line), &found)) {
             return found;
         }
     }
