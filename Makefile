@@ -23,6 +23,8 @@ WARN := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswit
         -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wundef -Wpointer-arith -Wwrite-strings
 # gcc 11 and clang 14 lack a flag. A compiler that is still to be installed has it.
 accepted = $(shell ! command -v $(firstword $(CC)) > /dev/null || $(CC) $(1) -E -x c /dev/null > /dev/null 2>&1 && echo $(1))
+# The compilers of Debian 12 know C23 only by its draft name.
+STANDARD := $(if $(shell $(CC) -std=c23 -E -x c /dev/null > /dev/null 2>&1 && echo yes),-std=c23,-std=c2x)
 MACHINE := $(shell $(CC) -dumpmachine 2> /dev/null || uname -m)
 HARDEN := -fstack-protector-strong -fstack-clash-protection -fPIC $(if $(findstring 86,$(firstword $(subst -, ,$(MACHINE)))),-fcf-protection) \
           $(call accepted,-ftrivial-auto-var-init=zero)
@@ -35,7 +37,7 @@ FLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2 $(CLEARING)
 FLAGS_asan    := -O0 -g1 -fsanitize=address,undefined -fno-sanitize-recover=undefined -fsanitize-undefined-trap-on-error -fno-omit-frame-pointer -DRAILGUN_SLOW_CHECKS
 FLAGS_tsan    := -O1 -g -fsanitize=thread
 FLAGS_fuzz    := -O1 -g -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=undefined -DRAILGUN_SLOW_CHECKS
-CFLAGS_ALL := -std=c17 -D_GNU_SOURCE -DRAILGUN_VERSION='"$(VERSION)"' -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS)
+CFLAGS_ALL := $(STANDARD) -D_GNU_SOURCE -DRAILGUN_VERSION='"$(VERSION)"' -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS)
 # The tests are many programs, which mold links much faster. At a fixed address, a program need not
 # relocate the sanitizers' large tables at each start.
 FAST_LINKER := $(shell $(CC) -fuse-ld=mold -Wl,--version > /dev/null 2>&1 && echo -fuse-ld=mold)
@@ -128,7 +130,7 @@ $(GEN)/%.view.c $(GEN)/%.view.h &: common/wire/view.awk $(GEN)/%.pb-c.c
 $(PB_OBJ): $(B)/%.o: $(GEN)/%.c | $(PB_HDR)
 	@mkdir -p $(@D)
 	$(call say,cc,$<)
-	$(Q)$(COMPILE) -std=c17 -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS) -w -MMD -MP -c $< -o $@
+	$(Q)$(COMPILE) $(STANDARD) -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS) -w -MMD -MP -c $< -o $@
 
 # --- objects, archives, programs ---
 # This file has the flags and the version.
@@ -214,7 +216,7 @@ $(B)/lib/librailgun.a: $(LIB_PARTS)
 $(B)/examples/%: examples/%.c $(B)/lib/librailgun.so
 	@mkdir -p $(@D)
 	$(call say,cc,$<)
-	$(Q)$(CC) -std=c17 -D_GNU_SOURCE -Wall -Wextra $(filter -fsanitize=% -g,$(FLAGS_$(BUILD))) -Iclient $< -o $@ -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lrailgun
+	$(Q)$(CC) $(STANDARD) -D_GNU_SOURCE -Wall -Wextra $(filter -fsanitize=% -g,$(FLAGS_$(BUILD))) -Iclient $< -o $@ -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lrailgun
 
 # --- targets for people ---
 deps:

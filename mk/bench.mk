@@ -2,7 +2,7 @@
 .PHONY: bench bench-start bench-cluster bench-kafka bench-rabbit bench-scale bench-nodes bench-moves bench-raft bench-tools
 
 BENCH    := /usr/bin/python3 -B bench/bench.py
-BENCH_CC  = $(CC) -std=c17 -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
+BENCH_CC  = $(CC) $(STANDARD) -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
 
 bench: ## measure one node beside NATS, Valkey and Mosquitto, then run bench-rabbit and bench-start; BENCH_ARGS=--help lists the options
 	@sh tests/lib/deps.sh bench

@@ -52,7 +52,7 @@ $(B)/tests/injector.so: tests/order/injector.c common/bus/head.h
 $(B)/tests/machine.so $(B)/tests/stalls.so $(B)/tests/injector.so:
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(CC) -std=c17 -D_GNU_SOURCE -I. $(WARN) -O1 -g -shared -fPIC -o $@ $<
+	$(Q)$(CC) $(STANDARD) -D_GNU_SOURCE -I. $(WARN) -O1 -g -shared -fPIC -o $@ $<
 
 # The simulator of common/raft. One seed determines all that happens in a run (tests/sim/sim.h).
 $(B)/tests/sim/sim: $(call objects,tests/sim) $(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base)

@@ -168,7 +168,7 @@ int headers_encode_record(struct buf *out, const struct rg_message *message, str
     if (extras.is_null && message->payload.size != 0) {
         return error_note(ERR_BAD_REQUEST, "a null record has no payload");
     }
-    int result = headers_encode(out, plain, count);
+    int result = headers_encode(out, count != 0 ? plain : NULL, count);
     if (result == 0 && when != NULL) {
         extras.key = *key;
         result = when_append_fields(out, when, &extras);

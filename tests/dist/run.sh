@@ -10,7 +10,7 @@ trap 'rm -rf --one-file-system "$work"' EXIT
 mkdir "$work/src"
 cp "$folder.tar.gz" "${folder%/*}"/*"${folder##*-}.whl" tests/dist/* "$work/src"
 python3 -m pip download --quiet --disable-pip-version-check --dest "$work/src/others" \
-    pytest==8.4.2 kafka-python==2.2.15 uv==0.9.5
+    pytest==9.2.0 kafka-python==3.0.13 uv==0.14.1
 chmod -R a+rX "$work/src"
 
 # The store and the site run outside the system, which has no Python. Their authorities are where

@@ -23,7 +23,7 @@ def main() -> None:
                 failures[pause] = answer
                 print(f"FAILED after {after}, with a pause of {pause} ms: {answer}", flush=True)
 
-    package = "com.rabbitmq:amqp-client:5.37.1"
+    package = "com.rabbitmq:amqp-client:5.38.0"
     jars = run("sh", HERE.parent / "lib/jars.sh", "amqp-client", package).strip()
     if not enter_network():
         sys.exit(1)

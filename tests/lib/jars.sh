@@ -23,7 +23,7 @@ if [ "$(cat "$folder/installed" 2> /dev/null)" != "$*" ]; then
     {
         echo '<project><modelVersion>4.0.0</modelVersion><groupId>railgun</groupId>'
         echo '<artifactId>tests</artifactId><version>1</version><dependencies>'
-        printf '%s\n' "$@" org.slf4j:slf4j-api:1.7.36 org.slf4j:slf4j-simple:1.7.36 |
+        printf '%s\n' "$@" org.slf4j:slf4j-api:2.0.20 org.slf4j:slf4j-simple:2.0.20 |
             while IFS=: read -r group artifact version; do
                 echo "<dependency><groupId>$group</groupId><artifactId>$artifact</artifactId>"
                 echo "<version>$version</version></dependency>"
@@ -31,7 +31,7 @@ if [ "$(cat "$folder/installed" 2> /dev/null)" != "$*" ]; then
         echo '</dependencies></project>'
     } > "$folder/pom.xml"
     MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn -q -B --strict-checksums -f "$folder/pom.xml" \
-        org.apache.maven.plugins:maven-dependency-plugin:2.8:copy-dependencies -DoutputDirectory="$folder" >&2
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies -DoutputDirectory="$folder" >&2
     rm -f "$folder"/log4j-slf4j*
     echo "$*" > "$folder/installed"
 fi

@@ -19,7 +19,7 @@ if [ -e "$needs" ]; then
 fi
 status=0
 # One file a process: clang-tidy 14 mistakes what it remembers of one file's va_list for the next.
-clang-tidy --quiet "$file" -- -std=c17 -D_GNU_SOURCE '-DRAILGUN_VERSION="0"' -I. "-I$gen" "$@" \
+clang-tidy --quiet "$file" -- -std=c2x -D_GNU_SOURCE '-DRAILGUN_VERSION="0"' -I. "-I$gen" "$@" \
     -Xclang -analyzer-config -Xclang max-nodes=$steps 2> /dev/null || status=1
 # The style checks are off: what cppcheck 2.10 says of conditions and unread variables is mostly
 # wrong for our C code. ctuuninitvar does not see that a struct was filled field by field.

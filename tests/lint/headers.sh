@@ -15,7 +15,7 @@ for header in $(git ls-files '*.h' 2> /dev/null || find . -name '*.h' | sed 's|^
     fi
     # The build has shown it for a header that its source includes first.
     [ "$(grep -m 1 '^#' "${header%.h}.c" 2> /dev/null)" != "#include \"$header\"" ] || continue
-    if ! echo "#include \"$header\"" | gcc -std=c17 -D_GNU_SOURCE -I. -I"$gen" -isystem "$python" -Wall -Wextra -Werror -fsyntax-only -x c -; then
+    if ! echo "#include \"$header\"" | gcc -std=c2x -D_GNU_SOURCE -I. -I"$gen" -isystem "$python" -Wall -Wextra -Werror -fsyntax-only -x c -; then
         echo "$header: does not compile alone"; bad=1
     fi
 done

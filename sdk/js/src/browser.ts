@@ -83,7 +83,7 @@ const dial: Platform["dial"] = (address, login, events) => {
   };
   Promise.resolve(login.token && getTicket(base, login, closed.signal)).then(open).catch(fail);
   return {
-    write: (bytes) => socket?.send(bytes),
+    write: (bytes) => socket?.send(bytes as Uint8Array<ArrayBuffer>),
     backlog: () => socket?.bufferedAmount ?? 0,
     close() {
       closed.abort();

@@ -25,7 +25,7 @@ ROOT = PROJECT.parent.parent
 LIBRARY = ("client", "common/tls", "common/wire", "common/base")  # in link order
 NATIVE = "sdk/python/native"
 COMPILER = shlex.split(os.environ.get("CC", "cc"))
-FLAGS = ["-std=c17", "-D_GNU_SOURCE", "-O2", "-fPIC", "-fstack-protector-strong",
+FLAGS = ["-std=c2x", "-D_GNU_SOURCE", "-O2", "-fPIC", "-fstack-protector-strong",
          "-I", str(ROOT), "-isystem", sysconfig.get_path("include"),
          *shlex.split(os.environ.get("CFLAGS", ""))]
 # What a build needs, and the packages that have it: in Debian and Ubuntu, and in Fedora.
