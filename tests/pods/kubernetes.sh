@@ -121,8 +121,8 @@ prepare_clients() {
 loads=()
 start_load() { # inside|outside CONNECTION-STRING HOST PORT...
     on 0 stream ensure "$1-kafka" --partitions 3 > /dev/null
-    RAILGUN_SERVER=$2 PYTHONPATH=$released/python from "$1" /usr/bin/python3 -B tests/pods/load.py "$work" "$1" "${@:3}" \
-        > "$work/$1.log" 2>&1 &
+    RAILGUN_SERVER=$2 REPLICAS=$(pods '.items | length') PYTHONPATH=$released/python \
+        from "$1" /usr/bin/python3 -B tests/pods/load.py "$work" "$1" "${@:3}" > "$work/$1.log" 2>&1 &
     loads+=($!)
     PATIENCE=90 wait_for ls "$work/$1"-{native,https,nats,kafka,amqp}.runs
     report $? "clients of all protocols get in from $1" || { tail "$work/$1.log"; finish; }

@@ -1,7 +1,8 @@
 """Publishes numbers with each protocol, one at a time, until FOLDER/step says "end". Then reads
 them back. Usage: load.py FOLDER NAME HOST NATIVE-PORT NATS-PORT KAFKA-PORT AMQP-PORT
 
-RAILGUN_SERVER has the connection string, and FOLDER/ca.pem the authority. For each protocol,
+RAILGUN_SERVER has the connection string, and FOLDER/ca.pem the authority. JetStream's stream gets
+REPLICAS replicas, because its default is one replica in any cluster. For each protocol,
 FOLDER/NAME.jsonl gets a line for each step of FOLDER/step, and a last line with the losses."""
 
 import ctypes
@@ -78,7 +79,8 @@ def nats(stream: str) -> Send:
     call("natsOptions_SetSecure", options, True)
     call("natsOptions_LoadCATrustedCertificates", options, AUTHORITY.encode())
     call("natsConnection_Connect", ctypes.byref(connection), options)
-    request(f"$JS.API.STREAM.CREATE.{stream}", json.dumps({"name": stream, "subjects": [stream]}))
+    config = {"name": stream, "subjects": [stream], "num_replicas": int(os.environ["REPLICAS"])}
+    request(f"$JS.API.STREAM.CREATE.{stream}", json.dumps(config))
     return lambda text: request(stream, text)
 
 
