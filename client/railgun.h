@@ -601,7 +601,8 @@ int rg_timer_cancel(struct rg_client *client, const char *stream, const char *na
                     bool *ret_run_on_its_way);
 /* Cancel the timer if it waits, and remove the stream's records whose key is its name. So a job
  * with that key is not delivered even if it is due, but one that has begun goes on. Needs the right
- * `manage`. RG_ERR_NOT_FOUND: there was neither. `ret_removed` may be NULL. */
+ * `manage`. RG_ERR_NOT_FOUND: there was neither. RG_ERR_TIMEOUT: a run may still come, so call it
+ * again. `ret_removed` may be NULL. */
 int rg_timer_revoke(struct rg_client *client, const char *stream, const char *name,
                     uint64_t *ret_removed);
 int rg_timer_get(struct rg_client *client, const char *stream, const char *name,

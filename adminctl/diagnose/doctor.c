@@ -142,6 +142,8 @@ static void find_existing(const char *folder, char ret_path[NODE_PATH_MAX])
     }
 }
 
+#define OWNER_UNKNOWN ((uid_t) -1)
+
 /* A global variable, because nftw passes no context. */
 static _Thread_local uid_t folder_owner;
 static _Thread_local dev_t folder_device;
@@ -155,7 +157,12 @@ static int find_foreign(const char *path, const struct stat *info, int type, str
     if ((type == FTW_D || type == FTW_DNR) && info->st_dev != folder_device) {
         return FTW_SKIP_SUBTREE;
     }
-    if (type == FTW_NS || info->st_uid == folder_owner) {
+    /* A volume of Kubernetes belongs to root, and the pod writes to it through the group. */
+    bool is_of_group = type == FTW_D && info->st_uid == 0 && (info->st_mode & S_IWGRP) != 0;
+    if (type != FTW_NS && !is_of_group && folder_owner == OWNER_UNKNOWN) {
+        folder_owner = info->st_uid;
+    }
+    if (type == FTW_NS || is_of_group || info->st_uid == folder_owner) {
         return FTW_CONTINUE;
     }
     (void) snprintf(foreign_path, sizeof(foreign_path), "%s", path);
@@ -173,11 +180,11 @@ void doctor_check_permission(struct doctor *self, const char *folder)
                    "run this command as the user of the node, or correct owner and mode",
                    "this user cannot write in %s: %s", path, strerror(errno));
     } else if (strcmp(path, folder) == 0 && stat(path, &info) == 0) {
-        folder_owner = info.st_uid;
+        folder_owner = OWNER_UNKNOWN;
         folder_device = info.st_dev;
         if (nftw(path, find_foreign, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_ACTIONRETVAL) == FTW_STOP) {
             doctor_add(self, "permission", "give everything in the folder the same owner: chown -R",
-                       "%s belongs to another user than %s", foreign_path, path);
+                       "%s belongs to another user than the rest of %s", foreign_path, path);
         }
     }
 }

@@ -191,7 +191,8 @@ static void drain(struct jobs *self)
 {
     struct rg_record none;
     if (rg_consumer_drain(self->member->consumer, 0) == 0 &&
-        rg_consumer_next(self->member->consumer, 0, &none) == RG_ERR_CLOSED) {
+        rg_consumer_next(self->member->consumer, 0, &none) == RG_ERR_CLOSED &&
+        consumer_drain_left_us(self->member->consumer) == 0) {
         interrupt(self, 0, UINT64_MAX, "the drain is over (see the group's drain_timeout)");
     }
 }

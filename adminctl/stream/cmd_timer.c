@@ -118,11 +118,11 @@ const struct command timer_commands[] = {
      .what = "cancel timer '$2' of stream '$1'",
      .run = info_or_cancel},
     {.usage = "adminctl timer revoke STREAM TIMER",
-     .summary = "cancel a timer, and remove its runs that wait",
+     .summary = "cancel a timer, and remove the jobs that have its name as their key",
      .help = "Cancel a timer if it waits, and remove the records whose key is its name. So a job "
              "with that key is not delivered even if it is due, but one that has begun goes on.\n"
+             "In a Kafka topic, this covers all partitions.\n"
              "Exit code 3 if there was neither a timer nor a record.",
-     PARTITIONS(.question = "Revoke timer '$2' in", .may_lack = true, .is_brief = true),
      .what = "revoke timer '$2' of stream '$1'",
      .run = timer_revoke},
     {0},

@@ -46,7 +46,8 @@ int when_append_fields(struct buf *out, const struct rg_when *when, const struct
         VIEW_WRITE(out, timer, .has_after_ms = when->at_us == 0 && !is_schedule(when),
                    .after_ms = when->after_ms, .every_ms = when->every_ms,
                    .cron = span_of_text(when->cron), .zone = span_of_text(when->zone),
-                   .key = run->key, .has_ttl_ms = run->has_ttl_ms, .ttl_ms = run->ttl_ms);
+                   .key = run->key, .has_ttl_ms = run->has_ttl_ms, .ttl_ms = run->ttl_ms,
+                   .change = when->name == NULL ? RAILGUN__TIMER_INFO__CHANGE__CREATED : 0);
     }
     pb_end(out, timer);
     VIEW_WRITE(out, record, .not_before_us = run->is_null ? 0 : when->at_us);

@@ -11,6 +11,7 @@
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/consume/consume.h"
+#include "client/consume/wakeup.h"
 
 enum { LOOK_US = 10000, IDLE_CHECK_US = 500000, IDLE_GAP_US = 2000000 };
 enum { IDLE_AWAY_MS = 600 * 1000 }; /* finished jobs wait so long for a node that was stopped */
@@ -128,7 +129,7 @@ static void drain_ask(struct rg_consumer *self, uint64_t drain_ms)
     (void) pthread_cond_signal(&self->client->second_sender.changed);
     self->leaves_by_us = client_now_us() + drain_ms * 1000;
     atomic_store(&self->is_draining, true);
-    if (self->is_moving || consumer_is_away(self)) {
+    if (self->is_moving || consumer_is_away(self) || self->channel.state == CHANNEL_CLOSED) {
         return;
     }
     if (self->channel.state == CHANNEL_UP) {
@@ -149,11 +150,22 @@ int rg_consumer_drain(struct rg_consumer *consumer, uint32_t timeout_ms)
         return result;
     }
     client_lock(client);
-    if (consumer->leaves_by_us == 0 && consumer->channel.state != CHANNEL_CLOSED) {
+    if (consumer->leaves_by_us == 0) {
         drain_ask(consumer, timeout_ms != 0 ? timeout_ms : consumer->group_drain_ms);
     }
     client_unlock(client);
     return 0;
+}
+
+uint64_t consumer_drain_left_us(struct rg_consumer *consumer)
+{
+    if (consumer == NULL || consumer->client->is_forked) {
+        return 0;
+    }
+    client_lock(consumer->client);
+    uint64_t left_us = consumer->leaves_by_us - min_u64(consumer->leaves_by_us, client_now_us());
+    client_unlock(consumer->client);
+    return left_us;
 }
 
 /* --- closing the client. Other threads may close consumers while these functions wait --- */

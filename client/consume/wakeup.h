@@ -33,6 +33,10 @@ void consumer_free_taken(struct rg_consumer *consumer);
 /* Has the program taken a message, and not settled it? `consumer` may be NULL. */
 bool consumer_has_in_hand(struct rg_consumer *consumer);
 
+/* Returns what is left of the time limit of rg_consumer_drain. Cut off no job before that: a drain
+ * also ends when the messages of running jobs are removed. `consumer` may be NULL. */
+uint64_t consumer_drain_left_us(struct rg_consumer *consumer);
+
 /* Is the group's order strict? */
 bool consumer_is_strict(const struct rg_consumer *consumer);
 /* Are these two offsets of the same partition? */

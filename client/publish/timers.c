@@ -2,6 +2,7 @@
  * counts once, however often it is sent. */
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 #include "common/wire/client.view.h"
 
 #include "client/admin/admin.h"
@@ -163,6 +164,10 @@ int rg_schedule_all(struct rg_client *client, const char *stream, const struct r
                           ret_timers != NULL ? ret_timers + done : NULL);
         done += result == 0 ? some : 0;
     }
+    if (result != 0 && done != 0) {
+        (void) error_note(result, "the first %zu timers are set; among the next ones: %s", done,
+                          STR_FORMAT(512, "%s", rg_last_error(client)));
+    }
     for (size_t i = 0; result != 0 && ret_timers != NULL && i < done; i++) {
         rg_timer_free(&ret_timers[i]);
     }
@@ -191,24 +196,53 @@ int rg_timer_cancel(struct rg_client *client, const char *stream, const char *na
     return ask_about_one(client, &request, NULL, ret_run_on_its_way);
 }
 
+struct revoked {
+    bool has_timer;
+    bool is_on_its_way;
+    uint64_t records;
+};
+
+/* Revoke a name in one partition, and add the outcome to *sum. */
+static int revoke_in(struct rg_client *client, const char *partition, const char *name,
+                     struct revoked *sum)
+{
+    const struct rg_remove runs = {.key = {name, strlen(name)}};
+    bool is_on_its_way = false;
+    uint64_t removed = 0;
+    int result = rg_timer_cancel(client, partition, name, &is_on_its_way);
+    if (result != 0 && result != ERR_NOT_FOUND) {
+        return result;
+    }
+    sum->has_timer |= result == 0;
+    sum->is_on_its_way |= is_on_its_way;
+    result = rg_stream_remove(client, partition, &runs, &removed);
+    sum->records += removed;
+    return result;
+}
+
 int rg_timer_revoke(struct rg_client *client, const char *stream, const char *name,
                     uint64_t *ret_removed)
 {
-    uint64_t removed = 0;
-    int cancelled = rg_timer_cancel(client, stream, name, NULL);
-    if (cancelled != 0 && cancelled != ERR_NOT_FOUND) {
-        return cancelled;
+    struct rg_partitions partitions = {0};
+    struct revoked sum = {0};
+    int result = admin_check(client, "rg_timer_revoke", stream != NULL && name != NULL);
+    result = result == 0 ? rg_stream_partitions(client, stream, &partitions) : result;
+    for (size_t i = 0; result == 0 && i < partitions.count; i++) {
+        result = revoke_in(client, partitions.streams[i], name, &sum);
     }
-    const struct rg_remove runs = {.key = {name, strlen(name)}};
-    int result = rg_stream_remove(client, stream, &runs, &removed);
+    rg_partitions_free(&partitions);
     if (result != 0) {
         return result;
     }
-    if (cancelled != 0 && removed == 0) {
+    if (sum.is_on_its_way) {
+        return error_note(ERR_TIMEOUT, "the timer is cancelled, but a run is still to be stored: "
+                                       "revoke it again when the stream has room");
+    }
+    if (!sum.has_timer && sum.records == 0) {
         return error_note(ERR_NOT_FOUND, "no timer has this name, and no record has it as its key");
     }
     if (ret_removed != NULL) {
-        *ret_removed = removed;
+        *ret_removed = sum.records;
     }
     return 0;
 }

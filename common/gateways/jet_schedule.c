@@ -1,6 +1,9 @@
 /* jet_schedule: see the header. Checks in the order of nats-server. */
 #include "common/gateways/jet_schedule.h"
 
+#include <glib.h>
+
+#include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/base/topic.h"
 #include "common/schedule/cron.h"
@@ -13,6 +16,7 @@ struct pattern {
     struct timer_view timer;
     uint64_t at_us;   /* 0: it repeats */
     struct cron cron; /* if the timer has one */
+    char expression[CRON_TEXT_SIZE_MAX + 1];
 };
 
 /* The first header with this name. It has no `data` if there is none. */
@@ -44,6 +48,10 @@ static enum jet_refusal pattern_read(struct pattern *self, struct span fields, s
         return JET_BAD_SCHEDULE_ZONE;
     }
     if (!span_is(word, "@at") && !span_is(word, "@every")) {
+        /* For NATS, `?` is just `*`: it does not stand for Quartz's numbers of the weekdays. */
+        if (str_copy(self->expression, sizeof(self->expression), text) == 0) {
+            text = span_of(g_strdelimit(self->expression, "?", '*'));
+        }
         self->timer.cron = text;
         self->timer.zone = zone;
         return cron_parse(text, zone, hint, &self->cron) == 0 ? JET_ACCEPTED : JET_BAD_SCHEDULE;

@@ -30,7 +30,8 @@ void timer_of_run(struct buf *batch, struct span name, const struct when *when,
                WITH_MESSAGE(timer, timer, .has_after_ms = when->has_after_ms,
                             .after_ms = when->after_ms, .every_ms = when->every_ms,
                             .cron = when->cron, .zone = when->zone, .key = run->key,
-                            .has_ttl_ms = run->has_ttl_ms, .ttl_ms = run->ttl_ms));
+                            .has_ttl_ms = run->has_ttl_ms, .ttl_ms = run->ttl_ms,
+                            .change = name.size == 0 ? RAILGUN__TIMER_INFO__CHANGE__CREATED : 0));
     batch_append(batch, run->payload, run->id, name.size != 0 ? name : buf_span(&made),
                  buf_span(&fields));
 }

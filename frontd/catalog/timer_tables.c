@@ -29,6 +29,11 @@ const struct catalog_stream *timer_tables_target_by_name(const struct catalog *c
     return target.size != 0 ? catalog_find_stream(catalog, namespace_, target) : NULL;
 }
 
+struct span timer_tables_given_name(const struct batch_record *record)
+{
+    return timer_view(record->timer).has_change ? span_of("") : record->key;
+}
+
 const char *timer_tables_explain(const struct catalog_stream *stream, struct buf *out)
 {
     struct span topic;

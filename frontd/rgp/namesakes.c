@@ -39,13 +39,14 @@ void namesakes_note(struct request *request, const struct catalog_stream *stream
     }
     request->number = stream->log_group;
     for (struct batch_record record; batch_next(&batch, &record) == 1;) {
-        bool is_drawn = timer_view(record.timer).has_change; /* see kafka_timer_append */
-        pb_append_bytes(&request->keep, RECORD__KEY, is_drawn ? span_of("") : record.key);
+        pb_append_bytes(&request->keep, RECORD__KEY, timer_tables_given_name(&record));
     }
 }
 
-/* Append a tombstone for each of the noted names that was stored, now or by an earlier try. */
-static void append_tombstones(struct span names, struct publish_ok_view ok, struct buf *batch)
+/* Append a tombstone for each of the noted names that was stored, now or by an earlier try.
+ * `wins_ties`: it also removes a timer that was stored in the same microsecond. */
+static void append_tombstones(struct span names, struct publish_ok_view ok, bool wins_ties,
+                              struct buf *batch)
 {
     struct span next;
     bool has_next = view_next_bytes(&ok.exceptions, &next);
@@ -60,7 +61,7 @@ static void append_tombstones(struct span names, struct publish_ok_view ok, stru
         if (name.bytes.size != 0 && ts_us != 0) {
             VIEW_WRITE(batch, record_batch,
                        WITH_MESSAGE(records, record, .key = name.bytes, .is_null = true,
-                                    WITH_MESSAGE(timer, timer, .start_us = ts_us)));
+                                    WITH_MESSAGE(timer, timer, .start_us = ts_us + wins_ties)));
         }
     }
 }
@@ -90,36 +91,51 @@ static void on_removed(struct request *request, enum bus_outcome outcome,
     }
 }
 
+static void remove_from(struct removal *self, const struct catalog_stream *table,
+                        struct span tombstones)
+{
+    struct frontd *frontd = self->asker->frontd;
+    struct payload *owner = payload_copy(tombstones);
+    if (owner == NULL) {
+        self->has_failed = true;
+        return;
+    }
+    struct request *question = frontd_request_new(frontd, on_removed);
+    question->ud = self;
+    self->open++;
+    to_logd_publish(frontd->logd, question, table, &(struct publish_view){.atomic = true},
+                    &(struct slice){owner, payload_span(owner)});
+    payload_unref(&owner);
+}
+
 bool namesakes_remove(struct request *request, struct span publish_ok, struct span body)
 {
-    struct frontd *frontd = request->frontd;
+    const struct catalog *catalog = request->frontd->catalog;
     if (request->keep.size == 0) {
         return false;
     }
-    LOCAL_BUF(tombstones);
-    append_tombstones(buf_span(&request->keep), publish_ok_view(publish_ok), &tombstones);
+    LOCAL_BUF(for_lower); /* partitions */
+    LOCAL_BUF(for_higher);
+    append_tombstones(buf_span(&request->keep), publish_ok_view(publish_ok), true, &for_lower);
+    append_tombstones(buf_span(&request->keep), publish_ok_view(publish_ok), false, &for_higher);
     buf_reset(&request->keep);
-    const struct catalog_stream *own = catalog_find_log_group(frontd->catalog, request->number);
-    if (tombstones.size == 0 || own == NULL) {
+    const struct catalog_stream *own = catalog_find_log_group(catalog, request->number);
+    if (for_lower.size == 0 || own == NULL) {
         return false;
     }
-    struct payload *owner = payload_copy(buf_span(&tombstones));
     struct removal *self = MEM_NEW(struct removal);
-    *self = (struct removal){.asker = request, .open = 1, .has_failed = owner == NULL};
+    *self = (struct removal){.asker = request, .open = 1};
     buf_append(&request->keep, body);
+    const struct buf *tombstones = &for_lower;
     const struct catalog_stream *stream;
-    for (int64_t i = 0; owner != NULL && (stream = partition_of(frontd->catalog, own, i)) != NULL;
-         i++) {
-        const struct catalog_stream *table = timer_tables_find(frontd->catalog, stream);
-        if (table != NULL && table != own) {
-            struct request *question = frontd_request_new(frontd, on_removed);
-            question->ud = self;
-            self->open++;
-            to_logd_publish(frontd->logd, question, table, &(struct publish_view){.atomic = true},
-                            &(struct slice){owner, payload_span(owner)});
+    for (int64_t i = 0; (stream = partition_of(catalog, own, i)) != NULL; i++) {
+        const struct catalog_stream *table = timer_tables_find(catalog, stream);
+        if (table == own) {
+            tombstones = &for_higher;
+        } else if (table != NULL) {
+            remove_from(self, table, buf_span(tombstones));
         }
     }
-    payload_unref(&owner);
     if (--self->open == 0) {
         removal_end(self);
     } else {

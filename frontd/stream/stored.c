@@ -417,13 +417,30 @@ static int admit_deletion(struct stored *self, const struct catalog_stream *stre
     return size->deleting_from == 0 || size->bytes / 3 < size->deleting_from ? 0 : ERR_QUOTA;
 }
 
+/* The namespace is full. May a move add to it? */
+static bool may_overdraw(struct stored *self, struct span namespace_)
+{
+    struct total *total = hash_get(self->totals, namespace_);
+    return moves_fit_quota(&total->overdraft, total->bytes - total->spare_bytes,
+                           users_quota(users_of(self), namespace_)->bytes, now_ms(self));
+}
+
+static bool has_only_ids(struct span batch)
+{
+    struct batch_record record = {0};
+    while (batch_next(&batch, &record) == 1 && record.id.size != 0) {
+    }
+    return batch.size == 0 && record.id.size != 0;
+}
+
 bool stored_lets_logd_decide(const struct session *session, uint64_t corr,
-                             const struct catalog_stream *stream)
+                             const struct catalog_stream *stream, struct span batch)
 {
     const struct frontd *frontd = session->frontd;
-    return timer_tables_target(stream).size != 0 &&
-           stored_is_full(frontd->stored, stream->namespace_) &&
-           catalog_has_level(frontd->catalog, CLUSTER_LEVEL_SEVEN) && !moves_allow(session, corr);
+    return stored_is_full(frontd->stored, stream->namespace_) &&
+           (timer_tables_target(stream).size != 0 || has_only_ids(batch)) &&
+           catalog_has_level(frontd->catalog, CLUSTER_LEVEL_SEVEN) &&
+           !(moves_allow(session, corr) && may_overdraw(frontd->stored, stream->namespace_));
 }
 
 int stored_admit(struct session *session, const struct frame_view *view,
@@ -438,14 +455,12 @@ int stored_admit(struct session *session, const struct frame_view *view,
     struct total *total = hash_get(self->totals, stream->namespace_);
     int result = 0;
     if (total != NULL && total->bytes >= quota->bytes) {
-        uint64_t bytes = total->bytes - total->spare_bytes;
         total->needs_room = true;
-        if (bytes >= quota->bytes &&
-            !(moves_allow_frame(session, view) &&
-              moves_fit_quota(&total->overdraft, bytes, quota->bytes, now_ms(self)))) {
+        if (stored_is_full(self, stream->namespace_) &&
+            !(moves_allow_frame(session, view) && may_overdraw(self, stream->namespace_))) {
             bool is_checked_by_logd =
                 (view->field == FRAME__TIMERS || view->field == FRAME__PUBLISH) &&
-                stored_lets_logd_decide(session, view->corr, stream);
+                stored_lets_logd_decide(session, view->corr, stream, batch);
             result = deletions_only(batch, stream->spec) ? admit_deletion(self, stream)
                      : is_checked_by_logd                ? 0
                                                          : ERR_QUOTA;

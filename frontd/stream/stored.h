@@ -30,9 +30,9 @@ bool stored_is_full(const struct stored *self, struct span namespace_);
 /* Returns the streams, groups and bytes of a namespace that has a quota. */
 struct quota_view stored_used(const struct stored *self, struct span namespace_);
 
-/* At the quota, timers may be set if they are unchanged, which only their table's leader knows.
+/* At the quota, duplicates and unchanged timers pass, which only the stream's leader can tell.
  * Must the session's publish with this corr go there with LogPublish.at_quota? */
 bool stored_lets_logd_decide(const struct session *session, uint64_t corr,
-                             const struct catalog_stream *stream);
+                             const struct catalog_stream *stream, struct span batch);
 
 #endif

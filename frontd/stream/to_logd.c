@@ -426,7 +426,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
         VIEW_WRITE(meta, log_publish, .deletes = true,
                    .at_quota = stored_is_full(self->frontd->stored, stream->namespace_));
     } else if (request->session != NULL &&
-               stored_lets_logd_decide(request->session, request->corr, stream)) {
+               stored_lets_logd_decide(request->session, request->corr, stream, batch->bytes)) {
         pb_append_varint(meta, LOG_PUBLISH__AT_QUOTA, 1);
     }
     if (publish->fence.size != 0) {

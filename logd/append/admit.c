@@ -286,6 +286,12 @@ static int set_timers(struct publish *publish, const struct slice *batch,
                       : error;
 }
 
+static int refuse_at_quota(struct answer_error *refusal)
+{
+    refusal->detail = "the namespace stores as many bytes as its quota allows";
+    return ERR_QUOTA;
+}
+
 static int admit_timers(struct publish *publish, struct screening *screening,
                         struct answer_error *refusal)
 {
@@ -313,8 +319,7 @@ static int admit_timers(struct publish *publish, struct screening *screening,
     }
     publish->is_unchanged = setting.lacks_room && tally.unchanged == screening->count;
     if (publish->is_at_quota && !publish->is_unchanged) {
-        refusal->detail = "the namespace stores as many bytes as its quota allows";
-        return ERR_QUOTA;
+        return refuse_at_quota(refusal);
     }
     screening->count -= tally.skipped;
     if (screening->count == 0) {
@@ -512,6 +517,9 @@ int publish_admit(struct append *self, struct publish *publish, struct screening
         screening->count, has_limits(stream) ? batch_measure(screening->batch.bytes).size : 0};
     if (waits_for_settings(publish) || table_holds_publishes(stream)) {
         return ERR_AGAIN;
+    }
+    if (publish->is_at_quota && !stream->spec.is_timers) {
+        return refuse_at_quota(refusal);
     }
     if (lacks_table(publish, screening->batch.bytes)) {
         refusal->detail = "replaces and ttl_ms need a stream with the setting `table`";

@@ -335,6 +335,17 @@ static void undo_failure(struct group *self, uint64_t offset)
     }
 }
 
+/* The loss was no crash, so it must not bring these messages nearer to rule 5. */
+static void undo_unexplained(struct group *self, uint64_t first, uint64_t last)
+{
+    for (uint64_t at = first, end; at <= last; at = end + 1) {
+        end = last;
+        struct history history = history_at(self, at, &end);
+        history.unexplained -= history.unexplained != 0;
+        history_set(self, at, end, history);
+    }
+}
+
 static void undo(struct group *self, struct range before)
 {
     struct range now;
@@ -345,6 +356,7 @@ static void undo(struct group *self, struct range before)
         at = max_u64(now.first, at);
         ranges_set(self->suspects.ranks, at, last, min_u64(now.value, before.value % HAS_FAILED));
         lineup_sort(self, at, last);
+        undo_unexplained(self, at, last);
         for (; before.value >= HAS_FAILED && at <= last; at++) {
             undo_failure(self, at);
         }

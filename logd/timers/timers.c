@@ -307,7 +307,7 @@ static void append_fault(const struct timers *self, struct timers_date date, str
         struct bus *bus = stream->logd->bus;
         buf_printf(out,
                    "node %u lacks time zones such as '%s', so %zu of the schedules cannot run: "
-                   "update its package tzdata",
+                   "update its package tzdata, and restart it",
                    (unsigned) max_u64(bus != NULL ? bus_own_node(bus) : 0, CLUSTER_FOUNDER),
                    STR_ESCAPE(64, buf_span(&self->lacking_zone)), self->zoneless.count);
     } else if (self->unusable.count != 0) {

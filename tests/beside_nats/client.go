@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"net"
@@ -101,7 +102,18 @@ func apiMessage(subject string, body any) *nats.Msg {
 	if body != nil {
 		m.Data = []byte(text(body))
 	}
+	if strings.HasPrefix(subject, "STREAM.CREATE.") {
+		m.Data = withReplicas(m.Data)
+	}
 	return m
+}
+
+// withReplicas spells out the default of nats-server, because that of Railgun is three replicas.
+func withReplicas(config []byte) []byte {
+	if bytes.Contains(config, []byte(`"num_replicas"`)) {
+		return bytes.Replace(config, []byte(`"num_replicas":0`), []byte(`"num_replicas":1`), 1)
+	}
+	return bytes.Replace(config, []byte(`{"`), []byte(`{"num_replicas":1,"`), 1)
 }
 
 func (c *client) api(subject string, body any) facts { return c.request(apiMessage(subject, body)) }

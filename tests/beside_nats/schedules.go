@@ -54,6 +54,7 @@ func (t *schedules) refusals() {
 	for _, pair := range [][]string{
 		{"Nats-Schedule", "soon"}, {"Nats-Schedule", "@every 10ms"},
 		{"Nats-Schedule", "@at 2090-01-01T00:00:00"}, {"Nats-Schedule", "0 0 24 * * *"},
+		{"Nats-Schedule", "0 30 2 ? 2 1"},
 		{"Nats-Schedule-Target", ""}, {"Nats-Schedule-Target", subject},
 		{"Nats-Schedule-Target", "elsewhere"}, {"Nats-Schedule-Target", t.name + ".*"},
 		{"Nats-Schedule-Time-Zone", "Mars"}, {"Nats-Schedule-Time-Zone", "Europe/Berlin"},

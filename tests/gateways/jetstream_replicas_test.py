@@ -58,6 +58,9 @@ def publishing(node: Node, stream: str) -> Iterator[None]:
 
 
 def check_defaults_take_no_replicas_away(peer: Peer) -> None:
+    for _ in range(2):
+        assert peer.api("STREAM.CREATE.plain")["config"]["num_replicas"] == 3
+    peer.api("STREAM.DELETE.plain")
     await_replicas(peer, "grown", 3)
     assert peer.api("STREAM.CREATE.grown")["config"]["num_replicas"] == 3
     for step, count in enumerate((1, 0, 3, 1)):
@@ -193,7 +196,7 @@ def check_both_need_manage(node: Node) -> None:
 
 
 def check_a_stopped_follower_is_shown(peer: Peer, third: Node) -> None:
-    peer.api("STREAM.CREATE.single")
+    peer.api("STREAM.CREATE.single", {"num_replicas": 1})
     third.adminctl("stream", "move", "single", "--to", "3")
     wait_for(lambda: cluster_of(peer, "single") == {"name": "railgun", "leader": "railgun-3"})
     third.adminctl("stream", "move", "grown", "--to", "1")

@@ -37,7 +37,8 @@ def check_a_node_whose_raftd_hangs_keeps_its_clients(cluster: Cluster) -> None:
     before = len(third.log())
     with cluster.hang(2, "raftd"):
         assert client.ask("PUB news 0\r\n\r\n") == NEWS
-        wait_for(lambda: "config" in Raw(first).request("$JS.API.STREAM.CREATE.orders"))
+        creation = "$JS.API.STREAM.CREATE.orders", {"num_replicas": 1}
+        wait_for(lambda: "config" in Raw(first).request(*creation))
         wait_for(lambda: "the raftd of this node does not work" in third.log()[before:])
         assert client.request("$JS.API.STREAM.NAMES")["streams"] == ["orders"]
         assert is_let_in(third)

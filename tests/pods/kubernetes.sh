@@ -121,7 +121,7 @@ prepare_clients() {
 loads=()
 start_load() { # inside|outside CONNECTION-STRING HOST PORT...
     on 0 stream ensure "$1-kafka" --partitions 3 > /dev/null
-    RAILGUN_SERVER=$2 REPLICAS=$(pods '.items | length') PYTHONPATH=$released/python \
+    RAILGUN_SERVER=$2 REPLICAS=${REPLICAS:-0} PYTHONPATH=$released/python \
         from "$1" /usr/bin/python3 -B tests/pods/load.py "$work" "$1" "${@:3}" > "$work/$1.log" 2>&1 &
     loads+=($!)
     PATIENCE=90 wait_for ls "$work/$1"-{native,https,nats,kafka,amqp}.runs
@@ -158,7 +158,7 @@ upgrade_from_the_release() {
     settles 3 "the released chart makes a cluster"
     on 0 cert ca > "$work/ca.pem"
     step start
-    start_load inside "$(on 0 user add inside --role write,consume,admin)" railgun.default.svc 7470 4222 9092 5671
+    REPLICAS=3 start_load inside "$(on 0 user add inside --role write,consume,admin)" railgun.default.svc 7470 4222 9092 5671
     step upgrade
     upgrade --set tag=new
     settles 3 "the chart upgrades with --reuse-values"
@@ -175,7 +175,7 @@ restart_with_other_values() {
     settles 3 "a rolling restart adds daemons and ports"
     on 0 -o json cluster status | jq -e '[.nodes[] | .machine + " " + .zone] | sort == ["m1 zone-1", "m2 zone-2", "m3 zone-3"]' > /dev/null
     report $? "each node knows its machine and its zone"
-    token=$(secret shop token) && [ "$(secret shop ca.crt)" = "$(cat "$work/ca.pem")" ] &&
+    token=$(secret shop token) && secret shop ca.crt > "$work/ca.pem" &&
         https outside streams.test:30470 "$token" | grep -q orders && on 0 group info orders billing > /dev/null
     report $? "a declared user finds a declared stream from outside"
     for name in railgun{,.default{,.svc{,.cluster.local}}} railgun-1.railgun-nodes{,.default{,.svc{,.cluster.local}}}; do
@@ -266,7 +266,7 @@ found_only_once() {
     step "first pod alone"
     id=$(on 0 -o json status | jq -r .cluster)
     kubectl scale statefulset railgun --replicas 0 > /dev/null
-    wait_for are_ready 0 && kubectl delete pvc data-railgun-0 > /dev/null && upgrade --set replicas=1 --force-conflicts --no-hooks &&
+    wait_for are_ready 0 && kubectl delete pvc data-railgun-0 > /dev/null && upgrade --set replicas=1,machines=false --force-conflicts --no-hooks &&
         wait_for kubectl wait --for=condition=Initialized pod/railgun-0 && ! PATIENCE=20 wait_for are_ready 1
     report $? "an empty pod that is alone founds no second cluster"
     kubectl scale statefulset railgun --replicas 3 > /dev/null

@@ -2,7 +2,7 @@
 them back. Usage: load.py FOLDER NAME HOST NATIVE-PORT NATS-PORT KAFKA-PORT AMQP-PORT
 
 RAILGUN_SERVER has the connection string, and FOLDER/ca.pem the authority. JetStream's stream gets
-REPLICAS replicas, because its default is one replica in any cluster. For each protocol,
+REPLICAS replicas; with 0, the default, which is one in the last release. For each protocol,
 FOLDER/NAME.jsonl gets a line for each step of FOLDER/step, and a last line with the losses."""
 
 import ctypes

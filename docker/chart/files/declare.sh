@@ -18,6 +18,7 @@ try() {
 }
 remember() { printf '{"data": {%s}}' "$1" | patch "$memory" || return "$UNAVAILABLE"; }
 encoded() { printf '"%s": "%s"' "$1" "$(printf %s "$2" | base64 -w 0)"; }
+public_keys() { echo "$1" | { while openssl x509 -noout -pubkey 2> /dev/null; do :; done; }; }
 is_listed() { echo "$users" | grep -qF "{\"name\": \"$1\","; }
 
 ensure_user() { # NAME NAMESPACE ROLES RULES-FILE
@@ -47,10 +48,12 @@ fill_secret() { # USER SECRET
         made=$(ctl user token add "$1") || return
     fi
     [ -z "$made" ] || token=$(echo "$made" | sed 's|^railgun://||; s|@.*||')
+    kept=$(echo "$stored" | field data ca.crt | base64 -d)
     fields=$(
         encoded token "$token" && echo
         while read -r key address; do encoded "$key" "railgun://$token@$address/?ca=$pin" && echo; done < addresses
-        [ -z "$authority" ] || encoded ca.crt "$authority"
+        # `cert ca` signs anew at each call. Programs may restart when their Secret changes.
+        [ "$(public_keys "$kept")" = "$(public_keys "$authority")" ] || encoded ca.crt "$authority"
     )
     [ "$(echo "$stored" | grep -cF "$fields")" = "$(echo "$fields" | wc -l)" ] ||
         printf '{"data": {%s}}' "$(echo "$fields" | paste -s -d ,)" | patch "$core/secrets/$2" || {
@@ -94,6 +97,7 @@ pass() {
 applied='' due_s=0 tried=''
 while sleep 2; do
     read -r checksum < "$declared/checksum"
+    [ "$checksum" = "$applied" ] || applied= # refused values may have been applied in part
     [ "$checksum" != "$applied" ] || [ -s "$declared/users" ] || continue
     [ "$checksum" != "$tried" ] || [ "$(date +%s)" -ge "$due_s" ] || continue
     tried=$checksum due_s=$(($(date +%s) + 5))

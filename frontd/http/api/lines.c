@@ -57,7 +57,7 @@ void api_lines_refuse(struct api_lines *self, int error, const char *why)
 static void note_unknown(void *ud, struct span field, bool is_of_header)
 {
     struct api_lines *self = ud;
-    (void) is_of_header;
+    self->gives_time |= !is_of_header && text_is_among(field, "after at every cron timer");
     if (self->ignored.size == 0) {
         json_quoted(&self->ignored, span_make(field.data, min_u64(field.size, 64)));
     }
@@ -78,6 +78,9 @@ bool api_lines_record(struct api_lines *self, size_t size_max, const char *setti
     }
     const char *why =
         record_json_parse(line.data, line.size, headers, ret_record, note_unknown, self);
+    if (why == NULL && self->gives_time) {
+        why = "a line cannot wait for a timer: use POST /v1/streams/STREAM/timers";
+    }
     for (size_t i = 0; why == NULL && i < ret_record->header_count; i++) {
         why = pb_is_text(headers[i].name) ? NULL : "the name of a header must be UTF-8 without NUL";
     }

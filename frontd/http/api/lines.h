@@ -19,6 +19,7 @@ struct api_lines {
     uint64_t bad_line;
     struct buf problem;
     struct buf ignored; /* the first unknown field, as a JSON string */
+    bool gives_time;    /* an unknown field asks for a timer */
 };
 
 /* Add the next piece of the body; an empty one is its end. Earlier lines become invalid. */

@@ -148,6 +148,12 @@ static bool read_ttl(struct publish *self)
     }
     extras.replaces = extras.ttl_ms != 0; /* or an older value would come back */
     if (self->sets_timer) {
+        const char *replaces = web_header(self->call, "Railgun-Replaces");
+        if (replaces != NULL && strcmp(replaces, "true") != 0) {
+            web_fail(self->call, ERR_BAD_REQUEST, "Railgun-Replaces must be true, or left out");
+            return false;
+        }
+        extras.replaces |= replaces != NULL;
         self->run = extras;
     } else {
         batch_extras_append(&self->headers, &extras);

@@ -242,7 +242,7 @@ const char *web_unused_header(const struct web_client *self)
     const char *known =
         !stores ? (sends ? " Key " : "")
         : strstr(path, "/timers") != NULL
-            ? " Key TTL Priority Fence Expected-Offset After At Every Cron Zone Timer "
+            ? " Key TTL Priority Fence Expected-Offset After At Every Cron Zone Timer Replaces "
             : " Key TTL Priority Fence Expected-Offset After At Every Cron ";
     const char *name = NULL;
     const char *value = NULL;

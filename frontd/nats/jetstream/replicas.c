@@ -12,7 +12,7 @@
 #include "frontd/session/audit.h"
 #include "frontd/stream/to_logd.h"
 
-enum { LOOK_MS = 50, LOOKS_MAX = 80 };
+enum { DEFAULT_REPLICAS = 3, LOOK_MS = 50, LOOKS_MAX = 80 };
 
 /* --- num_replicas --- */
 
@@ -55,6 +55,10 @@ bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_upda
         jet_config_set(config, "num_replicas", (int64_t) before);
         *ret_replicas = (struct jet_replicas){.count = now};
         return true;
+    }
+    if (now == 0 && jet_number(&given, "num_replicas") == 0 &&
+        call->jet->frontd->peers->machine_count >= DEFAULT_REPLICAS) {
+        wanted = DEFAULT_REPLICAS; /* as for any other stream, so that it outlives a disk */
     }
     *ret_replicas = (struct jet_replicas){
         .count = (uint32_t) jet_real_replicas(wanted),

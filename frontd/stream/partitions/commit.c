@@ -2,6 +2,7 @@
  * the outputs of a transaction go to the partitions of their keys. */
 #include "frontd/stream/partitions/private.h"
 
+#include "common/gateways/timer_table.h"
 #include "common/wire/batch.h"
 #include "common/wire/txn.h"
 
@@ -15,6 +16,15 @@ static struct topic whole_topic_of(const struct session *session, struct span na
     bool is_whole = stream != NULL && topic_begun_by(stream).count > 1 &&
                     timer_tables_target(stream).size == 0 && auth_sees(session, name);
     return is_whole ? topic_begun_by(stream) : (struct topic){0};
+}
+
+/* The same for the topic whose timers are in the table of this name. */
+static struct topic topic_of_timers(const struct session *session, struct span name)
+{
+    const struct catalog_stream *table = session_stream(session, name);
+    return table != NULL && timer_tables_target(table).size != 0
+               ? whole_topic_of(session, timer_tables_target(table))
+               : (struct topic){0};
 }
 
 static struct span real_name(const struct session *session, struct span name)
@@ -101,13 +111,45 @@ static struct target *target_of(struct committing *self, struct span name, uint3
     return target;
 }
 
+/* Set a timer in the partition of its key, and remove its name from all other partitions. */
+static void add_timer(struct committing *self, const struct topic *topic,
+                      const struct batch_record *record, uint32_t origin)
+{
+    const struct session *session = self->job.fanout->session;
+    const struct catalog *catalog = session->frontd->catalog;
+    uint32_t own = partition_of_timer(session, topic, record);
+    struct span name = timer_tables_given_name(record);
+    for (uint32_t i = 0; i < topic->count; i++) {
+        char rooms[2][NAME_SIZE_MAX];
+        const struct catalog_stream *stream = topic_partition(catalog, topic, i);
+        if (i != own &&
+            (name.size == 0 || stream == NULL || timer_tables_find(catalog, stream) == NULL)) {
+            continue;
+        }
+        struct span table = timer_table_name(topic_stream_name(topic, i, rooms[0]), rooms[1]);
+        struct buf *batch = &target_of(self, table, origin)->batch;
+        if (i == own) {
+            pb_append_bytes(batch, RECORD_BATCH__RECORDS, record->raw);
+        } else {
+            VIEW_WRITE(
+                batch, record_batch,
+                WITH_MESSAGE(records, record, .key = name, .is_null = true, .has_timer = true));
+        }
+    }
+}
+
 static void add_output(struct committing *self, const struct output_view *output, uint32_t origin,
                        bool is_whole)
 {
     const struct session *session = self->job.fanout->session;
     struct topic topic = is_whole ? whole_topic_of(session, output->stream) : (struct topic){0};
+    struct topic timed = is_whole ? topic_of_timers(session, output->stream) : (struct topic){0};
     struct span rest = output->batch;
     struct batch_record record;
+    bool has_timers = timed.count != 0 && output->stream_id.size == 0;
+    while (has_timers && batch_next(&rest, &record) == 1) {
+        add_timer(self, &timed, &record, origin);
+    }
     /* logd refuses a malformed rest, and the session a wrong stream_id. */
     bool is_pinned =
         topic.count != 0 &&
@@ -118,7 +160,7 @@ static void add_output(struct committing *self, const struct output_view *output
         struct target *target = target_of(self, topic_stream_name(&topic, partition, room), origin);
         pb_append_bytes(&target->batch, RECORD_BATCH__RECORDS, record.raw);
     }
-    if (is_pinned && rest.size == 0) {
+    if ((is_pinned || has_timers) && rest.size == 0) {
         return;
     }
     struct target *target = target_of(self, real_name(session, output->stream), origin);
@@ -164,7 +206,8 @@ int commit_send(struct fanout *fanout, const struct frame_view *view, uint32_t c
 static bool names_partitions(const struct session *session, struct span name, bool is_whole)
 {
     return real_name(session, name).size != name.size ||
-           (is_whole && whole_topic_of(session, name).count != 0);
+           (is_whole && (whole_topic_of(session, name).count != 0 ||
+                         topic_of_timers(session, name).count != 0));
 }
 
 /* Append the leased messages of a whole topic. Returns false if they are not of one partition. */

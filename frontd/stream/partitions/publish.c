@@ -75,7 +75,7 @@ struct share {
     /* while the answers are joined: */
     uint32_t records;
     uint64_t stored;
-    struct view_list exceptions;
+    struct view_list results;            /* the exceptions, or the timers */
     struct record_result_view exception; /* the next one */
 };
 
@@ -109,7 +109,7 @@ static void spreading_answer(struct job *job, uint32_t partition, const struct f
 static void share_next_exception(struct share *self)
 {
     struct span bytes;
-    self->exception = view_next_bytes(&self->exceptions, &bytes)
+    self->exception = view_next_bytes(&self->results, &bytes)
                           ? record_result_view(bytes)
                           : (struct record_result_view){.record = UINT32_MAX};
 }
@@ -125,7 +125,7 @@ static bool share_next(struct share *self, struct record_result_view *ret_result
     if (self->records == 0) {
         struct publish_ok_view ok = publish_ok_view(buf_span(&self->bytes));
         self->stored = ok.base_offset;
-        self->exceptions = ok.exceptions;
+        self->results = ok.exceptions;
         share_next_exception(self);
     }
     if (self->exception.record != self->records++) {
@@ -322,15 +322,96 @@ int whole_publish(const struct whole *self)
     return 0;
 }
 
-/* Handle a Timers frame: set timers in partition 0, but look for an existing timer in all
- * partitions. Kafka's producers may have set it in any of them (frontd/rgp/namesakes.h). */
+/* --- timers --- */
+
+static void setting_answer(struct job *job, uint32_t partition, const struct frame_view *answer,
+                           const struct slice *batch)
+{
+    (void) batch;
+    buf_set(&((struct spreading *) job)->shares[partition].bytes, answer->body);
+}
+
+/* Answer the client with each timer's result, in the order of the batch. */
+static void setting_done(struct job *job)
+{
+    struct spreading *self = (struct spreading *) job;
+    if (job_has_failed(job)) {
+        return;
+    }
+    const uint32_t *places = (const void *) self->places.data;
+    LOCAL_BUF(body);
+    for (size_t i = 0; i < self->places.size / sizeof(*places); i++) {
+        struct share *share = &self->shares[places[i]];
+        struct span info;
+        if (share->records++ == 0) {
+            share->results = timers_ok_view(buf_span(&share->bytes)).timers;
+        }
+        if (view_next_bytes(&share->results, &info)) {
+            pb_append_bytes(&body, TIMERS_OK__TIMERS, info);
+        }
+    }
+    job_answer(job, BODY(TIMERS_OK), buf_span(&body));
+}
+
+uint32_t partition_of_timer(const struct session *session, const struct topic *topic,
+                            const struct batch_record *record)
+{
+    /* Before that level, a name that is set in another partition would get a second timer. */
+    return catalog_has_level(session->frontd->catalog, CLUSTER_LEVEL_SEVEN)
+               ? partition_of_key(timer_view(record->timer).key, topic->count)
+               : 0;
+}
+
+static void ask_about_timers(struct job *job, const struct topic *topic, uint32_t partition,
+                             struct timers_view timers)
+{
+    char room[NAME_SIZE_MAX];
+    LOCAL_BUF(body);
+    timers.stream = topic_stream_name(topic, partition, room);
+    job_ask(job, partition, job->channel, BODY(TIMERS), timers_view_write(&body, &timers), 0);
+}
+
+/* Set each timer in the partition of the key that its runs get. */
+static int set_timers(const struct whole *whole, struct timers_view timers)
+{
+    static const struct job_kind kind = {sizeof(struct spreading), setting_answer, setting_done,
+                                         spreading_end};
+    struct batch_record record;
+    struct span rest = timers.batch;
+    bool leaves_first = false;
+    while (batch_next(&rest, &record) == 1) {
+        leaves_first |= partition_of_timer(whole->session, &whole->topic, &record) != 0;
+    }
+    if (!leaves_first || rest.size != 0) {
+        return whole_pass(whole); /* which refuses a malformed batch */
+    }
+    struct spreading *self = whole_job_new(whole, &kind);
+    self->count = whole->topic.count;
+    self->shares = MEM_NEW_ARRAY(self->count, struct share);
+    for (rest = timers.batch; batch_next(&rest, &record) == 1;) {
+        uint32_t partition = partition_of_timer(whole->session, &whole->topic, &record);
+        buf_append(&self->places, span_make(&partition, sizeof(partition)));
+        pb_append_bytes(&self->shares[partition].bytes, RECORD_BATCH__RECORDS, record.raw);
+    }
+    for (uint32_t i = 0; i < self->count; i++) {
+        timers.batch = buf_span(&self->shares[i].bytes);
+        if (timers.batch.size != 0) {
+            ask_about_timers(&self->job, &whole->topic, i, timers);
+        }
+    }
+    return 0;
+}
+
+/* Handle a Timers frame. An existing timer may be in any partition (frontd/rgp/namesakes.h). */
 int whole_timers(const struct whole *self)
 {
     struct timers_view timers;
     if (!session_must_name_partition(self->session) ||
-        timers_view_check(self->view->body, &timers) != 0 ||
-        timers.op == RAILGUN__TIMERS__OP__SET) {
+        timers_view_check(self->view->body, &timers) != 0) {
         return whole_pass(self);
+    }
+    if (timers.op == RAILGUN__TIMERS__OP__SET) {
+        return set_timers(self, timers);
     }
     if (timers.op == RAILGUN__TIMERS__OP__LIST) {
         return whole_refuse(self, "a list of timers");
@@ -339,10 +420,7 @@ int whole_timers(const struct whole *self)
     timers.has_batch = false;
     timers.batch = (struct span){0};
     for (uint32_t i = 0; i < self->topic.count; i++) {
-        char room[NAME_SIZE_MAX];
-        LOCAL_BUF(body);
-        timers.stream = topic_stream_name(&self->topic, i, room);
-        job_ask(job, i, job->channel, BODY(TIMERS), timers_view_write(&body, &timers), 0);
+        ask_about_timers(job, &self->topic, i, timers);
     }
     return 0;
 }

@@ -129,6 +129,10 @@ static void split_extend(struct splitting *self, struct extend_view extend)
      * partition must not make the other members busy. */
     bool are_all_busy = extend.busy && !(self->consumer->is_exclusive && extend.ranges.count != 0);
     bool is_busy = extend.busy;
+    if (self->consumer->count > 1 && (extend.has_busy || extend.has_among_others)) {
+        /* A message of any partition may crash the program. */
+        extend.has_among_others = extend.among_others = true;
+    }
     split_ranges(self, extend.ranges);
     extend.ranges = (struct view_list){0};
     for (uint32_t i = 0; i < self->consumer->count; i++) {

@@ -143,6 +143,7 @@ export class Consumer extends Channel<Message> {
     const places = this.#isStrict ? 1 : positive("concurrency", options.concurrency, 1);
     const timeoutMs = positive("timeoutMs", options.timeoutMs, Infinity);
     const jobs = new Jobs({
+      jobName: this.#activity.jobName,
       next: () => super.next(),
       freed: () => this.changed(),
       report: (error) => this.session.report(error),
@@ -361,6 +362,7 @@ export class Consumer extends Channel<Message> {
    * Leaves the group gently: loops end, and messages that you have taken can still be acknowledged.
    * Resolves when they are, or after `timeoutMs` (default: the group's, if it has set one). Without
    * a limit, it gives up when for 30 s no handler or loop body has run, and nothing was settled.
+   * A handler that awaits it waits only for the others, and its own message comes again.
    */
   async drain(timeoutMs?: number): Promise<void> {
     const limitMs = positive("timeoutMs", timeoutMs, drainLimitMs(this.#spec));
@@ -372,6 +374,8 @@ export class Consumer extends Channel<Message> {
       this.#activity.drains.set(patience, awaiters());
       const handlers = this.#runs.reduce((sum, jobs) => sum + jobs.running, 0);
       const isWorking = this.#activity.isWorking(handlers);
+      const { waitingJobs } = this.#activity;
+      if (waitingJobs > 0 && !isWorking && this.hand.held.size <= waitingJobs) break;
       patience.note({ isWorking, isAway: this.#away !== undefined, held: this.hand.held.size });
     }
     this.#activity.drains.delete(patience);

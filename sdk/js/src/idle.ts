@@ -1,9 +1,8 @@
 // Tells a drain whether the program still works, or only waits for the end. A handler or loop body
 // that awaits the drain itself must never count as working: the two would wait for each other.
-import { Jobs } from "./jobs.js";
 import type { Message } from "./message.js";
 
-const JOB = "job";
+const JOB = "railgunJob";
 /** Promise.all or the like. What comes after it also awaits other work. */
 const FORK = "fork";
 
@@ -25,13 +24,17 @@ export function awaiters(): string[] {
   if (!Array.isArray(sites)) return [];
   return (sites as NodeJS.CallSite[]).filter((site) => site.isAsync?.()).map((site) => {
     if (site.getPromiseIndex?.() != null) return FORK;
-    if (site.getFunctionName() === Jobs.prototype.railgunJob.name) return JOB;
+    if (site.getFunctionName()?.startsWith(JOB)) return site.getFunctionName()!;
     return [site.getFileName(), site.getEnclosingLineNumber?.(), site.getEnclosingColumnNumber?.()]
       .join(":");
   });
 }
 
+let consumers = 0;
+
 export class Activity {
+  /** The name that the jobs of this consumer have in stack traces. */
+  readonly jobName = `${JOB}${++consumers}`;
   /** What the program took last, without a handler. It has not asked for more since. */
   current: Message | undefined;
   /** The messages go to a `for await` loop. */
@@ -54,9 +57,16 @@ export class Activity {
     return taken;
   }
 
+  /** How many jobs do nothing but await a drain. They cannot settle their messages before it ends. */
+  get waitingJobs(): number {
+    return [...this.drains.values()]
+      .filter((it) => it.find((name) => name === FORK || name === this.jobName) === this.jobName)
+      .length;
+  }
+
   isWorking(handlers: number): boolean {
     const drains = [...this.drains.values()], takers = this.#takers ?? [];
-    if (handlers > drains.filter((it) => it.includes(JOB)).length) return true;
+    if (handlers > drains.filter((it) => it.includes(this.jobName)).length) return true;
     const isInBody = this.isLoop ? this.current !== undefined : this.current?.state === "held";
     return isInBody && takers.length > 0 && !drains.flat().some((it) => takers.includes(it));
   }

@@ -5,6 +5,7 @@ import { ignore, reasonOf } from "./errors.js";
 import type { Message } from "./message.js";
 
 interface Owner {
+  jobName: string;
   next(): Promise<Message | undefined>;
   /** Another place is free while `next` is under way. */
   freed(): void;
@@ -32,7 +33,9 @@ export class Jobs {
   constructor(
     private readonly owner: Owner, private readonly handler: (message: Message) => unknown,
     private readonly places: number, private readonly limitMs: number,
-  ) {}
+  ) {
+    Object.defineProperty(this.#job, "name", { value: owner.jobName }); // see idle.ts
+  }
 
   get free(): number {
     return this.places - this.running;
@@ -42,7 +45,7 @@ export class Jobs {
   async run(): Promise<void> {
     try {
       for (let message; !this.#isAbandoned && (message = await this.owner.next());) {
-        if (message.state === "held") void this.railgunJob(message);
+        if (message.state === "held") void this.#job(message);
         if (this.free === 0) await this.#change();
       }
     } finally {
@@ -67,8 +70,7 @@ export class Jobs {
     this.#wake = undefined;
   }
 
-  /** idle.ts looks for this name in stack traces. */
-  async railgunJob(message: Message): Promise<void> {
+  readonly #job = async (message: Message): Promise<void> => {
     const { handler, limitMs, owner } = this;
     let isLate = false;
     const stopTimer = limitMs === Infinity ? ignore : startTimer(limitMs, () => {
@@ -87,5 +89,5 @@ export class Jobs {
     }
     stopTimer();
     if (!isLate) this.#freePlace();
-  }
+  };
 }

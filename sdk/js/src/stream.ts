@@ -221,13 +221,20 @@ export class Stream {
    */
   async revoke(name: string, options: Abortable = {}): Promise<number> {
     let missing: RailgunError | undefined;
+    let runOnItsWay = false, removed = 0;
     try {
-      await this.cancel(name, options);
+      ({ runOnItsWay } = await this.cancel(name, options));
     } catch (error) {
       if (!(error instanceof RailgunError) || error.code !== Code.NOT_FOUND) throw error;
       missing = error;
     }
-    const removed = await this.remove({ ...options, key: name });
+    for (const partition of await this.partitions(options)) {
+      removed += await this.#remove(partition, { ...options, key: name });
+    }
+    if (runOnItsWay) {
+      throw new RailgunError(Code.TIMEOUT, "the timer is cancelled, but a run is still to be "
+        + "stored: revoke it again when the stream has room");
+    }
     if (missing && removed === 0) throw missing;
     return removed;
   }
@@ -325,13 +332,17 @@ export class Stream {
   }
 
   /** Removes records, and resolves to their number. Their bytes are not erased. */
-  async remove(options: RemoveOptions): Promise<number> {
+  remove(options: RemoveOptions): Promise<number> {
+    return this.#remove(this.name, options);
+  }
+
+  async #remove(stream: string, options: RemoveOptions): Promise<number> {
     checkOptions(options, { offsets: 1, key: 1, filter: 1, before: 1, keep: 1, signal: 1 });
     const { offsets, key, filter, before, keep, signal } = options;
     if (before !== undefined && before < 1) throw usage("before is an offset, from 1");
     const ranges = offsets && [...checkList(offsets)]
       .map((it) => typeof it === "object" ? it : { first: it, last: it });
-    const remove = { stream: this.name, ranges, key, filter, before, keep } as wire.Remove;
+    const remove = { stream, ranges, key, filter, before, keep } as wire.Remove;
     let removed = 0;
     do {
       const ok = await this.#session.call({ remove }, "removeOk", { signal, once: true });

@@ -52,6 +52,8 @@ export interface Timer extends Pick<When, "everyMs" | "cron" | "zone"> {
 
 const WHEN = { name: 1, afterMs: 1, at: 1, everyMs: 1, cron: 1, zone: 1 } as const;
 const TIMER = { ...WHEN, key: 1, id: 1, headers: 1, priority: 1, ttlMs: 1, replaces: 1 } as const;
+/** As the `change` of a timer that is sent, it says that the name is drawn. */
+const CREATED = 1;
 const PAGE_TIMERS = 1000;
 const REQUEST_BYTES = 256 << 10;
 
@@ -104,6 +106,7 @@ export function encodeTimer(
       afterMs: afterMs && afterMs < 0 ? 0 : roundedUp(afterMs),
       everyMs: roundedUp(everyMs), cron, zone,
       key: (keyOf(run) ?? undefined) as Uint8Array, ttlMs: tableFieldsOf(run)?.ttlMs,
+      change: when.name === undefined ? CREATED : undefined,
     },
   });
 }

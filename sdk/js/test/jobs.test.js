@@ -530,6 +530,24 @@ for (const [name, work] of Object.entries(SHAPES)) {
   });
 }
 
+test("a job that awaits a drain waits for other jobs, and not for the limit", async (t) => {
+  const { stream } = await queueOf(t, ["drains", "works"]);
+  const consumer = await stream.consume({ group: "g" });
+  let hasBegun = false, isDone = false;
+  await consumer.run(async ({ offset }) => {
+    if (offset === 1n) {
+      await until(() => hasBegun);
+      await consumer.drain(3600000);
+      assert.ok(isDone);
+    } else {
+      hasBegun = true;
+      for (let i = 0; i < 200; i++) await stream.info();
+      isDone = true;
+    }
+  }, { concurrency: 2 });
+  assert.equal((await stream.groupInfo("g")).lag, 1);
+});
+
 for (const groupEvent of /** @type {const} */ ([
   { type: "paused" }, { type: "breaker" }, { type: "gap", isWithdrawn: true },
 ])) {

@@ -39,6 +39,7 @@ static PyObject *ensure_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
         STREAM(max_bytes),
         STREAM(max_records),
         STREAM(retention),
+        STREAM(retention_force),
         STREAM(fence),
         STREAM(delete_grace_ms),
         STREAM(dedup),

@@ -539,6 +539,12 @@ static PyObject *source_has_ended(PyObject *object, PyObject *Py_UNUSED(nothing)
     return PyBool_FromLong(source_consumer_if_open(self) == NULL || self->source->has_ended);
 }
 
+static PyObject *source_drain_left(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct rg_consumer *consumer = source_consumer_if_open((struct source_object *) object);
+    return PyFloat_FromDouble((double) consumer_drain_left_us(consumer) / 1e6);
+}
+
 static PyObject *source_set_failed(PyObject *object, PyObject *value)
 {
     ((struct source_object *) object)->source->has_failed = value == Py_True;
@@ -632,6 +638,7 @@ static PyMethodDef methods[] = {
     {"has_job_of", source_has_job_of, METH_O, NULL},
     {"expects", source_expects, METH_NOARGS, NULL},
     {"has_ended", source_has_ended, METH_NOARGS, NULL},
+    {"drain_left", source_drain_left, METH_NOARGS, NULL},
     {"set_failed", source_set_failed, METH_O, NULL},
     {"close", source_close, METH_NOARGS, NULL},
     {0},

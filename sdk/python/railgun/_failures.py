@@ -4,6 +4,7 @@ orderly end counts for no message."""
 import asyncio
 import contextlib
 import contextvars
+import itertools
 import os
 import signal
 import sys
@@ -89,17 +90,41 @@ def current_taker() -> Any:
         sys.modules["gevent"].getcurrent() if _gevent.is_in_use() else threading.current_thread())
 
 
-# The thread or task whose job or loop runs in this context. Tasks that it creates inherit that.
-owner: contextvars.ContextVar[Callable[[], Any]] = contextvars.ContextVar("railgun.owner",
-                                                                          default=lambda: None)
+# The threads and tasks whose jobs or loops this context is part of, the innermost last, and the
+# number of its newest loop. A task inherits both from its creator.
+owners: contextvars.ContextVar[tuple[Callable[[], Any], ...]] = contextvars.ContextVar(
+    "railgun.owners", default=())
+newest_loop = contextvars.ContextVar("railgun.newest_loop", default=0)
+loop_numbers = itertools.count(1)
 
 
 def begin_work() -> Any:
-    """Returns the current thread or task, and makes it the owner of this context."""
-    taker = current_taker()
-    if owner.get()() is not taker:
-        owner.set(weakref.ref(taker))
+    """Returns the current thread or task, and makes it an owner of this context."""
+    taker, outer = current_taker(), owners.get()
+    if not outer or outer[-1]() is not taker:
+        owners.set((*(owner for owner in outer if owner() is not None), weakref.ref(taker)))
     return taker
+
+
+def begin_loop() -> int:
+    """Returns a number for a loop that begins in this context."""
+    newest_loop.set(next(loop_numbers))
+    return newest_loop.get()
+
+
+def awaits_current_thread(taker: Any) -> bool:
+    """Is it a thread that joins the current one, or waits for the future that the current one works
+    on? Unlike a task, a thread inherits no context, so only the stacks can tell."""
+    def receivers(thread: int, *methods: str) -> list[Any]:
+        top = sys._current_frames().get(thread)
+        return [frame.f_locals.get("self") for frame, _ in (traceback.walk_stack(top) if top else ())
+                if frame.f_code.co_name in methods]
+    if not isinstance(taker, threading.Thread):
+        return False
+    ours = [threading.current_thread(),
+            *(item.future for item in receivers(threading.get_ident(), "run")
+              if hasattr(item, "future"))]
+    return any(it is own for it in receivers(taker.ident or 0, "join", "result") for own in ours)
 
 
 def is_gone(taker: Any) -> bool:

@@ -92,6 +92,7 @@ class Source:
     def has_jobs(self) -> bool: ...  # a job is an open `with message:`
     def end_jobs(self, taker: object, /) -> bool: ...  # was one of them not settled?
     def has_job_of(self, taker: object, /) -> bool: ...
+    def drain_left(self) -> float: ...  # seconds
     def has_ended(self) -> bool: ...  # unlike `take`, it does not count as waiting for the end
     def set_failed(self, value: bool, /) -> None: ...  # closing with a message in hand is a crash
     def close(self) -> None: ...  # slow

@@ -48,7 +48,7 @@ async def run(consumer: "Consumer", handler: Handler, concurrency: int,
             consumer._fail(end)
             raise
         finally:
-            consumer._at_work.pop(worker, None)
+            consumer._at_work.pop(worker.loop_number, None)
         if worker.refusal:
             raise worker.refusal
         await consumer._finish_drain()
@@ -70,6 +70,7 @@ class Worker:
         self.errors: list[BaseException] = []  # from other threads or tasks; they end the run
         self.refusal: Error | None = None  # of the server; it ends the run after the jobs
         self.runner = _failures.current_taker()
+        self.loop_number = _failures.begin_loop()
 
     def start(self, message: Message) -> None:
         raise NotImplementedError
@@ -85,9 +86,11 @@ class Worker:
         self.consumer.drain()
 
     def has_drained(self) -> bool:
-        """A job may go on after its ack. Any other one has lost its message when a drain ends."""
-        return (self.consumer._is_draining and self.consumer._source.has_ended()
-                and not any(message._is_settled for message in self.jobs.copy()))
+        """Only a drain's limit cuts a job off, and only before the job's ack."""
+        consumer, jobs = self.consumer, self.jobs.copy()
+        return (consumer._is_draining and consumer._source.has_ended()
+                and (not jobs or time.monotonic() >= consumer._drain_ends)
+                and not any(message._is_settled for message in jobs))
 
     def report(self, message: Message) -> None:
         if message in self.jobs and not self.consumer._is_closed:
@@ -122,7 +125,7 @@ class Worker:
         """Runs the jobs in the caller's thread or task."""
         session, take = self.consumer._session, self.consumer._take
         handler, jobs, limit = self.handler, self.jobs, self.limit
-        self.consumer._at_work[self] = _failures.begin_work()
+        self.consumer._at_work[self.loop_number] = _failures.begin_work()
         while True:
             if session.must_yield():
                 await session.sleep(0)

@@ -375,8 +375,9 @@ class Consumer(Source[Message]):
         self._max_work = max_work
         self._is_on_demand = is_on_demand
         self._has_failed = False  # nobody will settle what is in hand
-        # The loops, runs and jobs that have not ended, and the thread or task of each.
-        self._at_work: dict[object, object] = {}
+        # The loops (by number) and jobs that have not ended, and the thread or task of each.
+        self._at_work: dict[int | Message, object] = {}
+        self._drain_ends = math.inf  # then the jobs are cut off
         self._asks = 0  # grows when the program takes messages other than by a running loop
         self._pulled: list[Message] = []  # by a call that was interrupted
         self._pulling = threading.Lock()  # its worker may still wait
@@ -430,7 +431,7 @@ class Consumer(Source[Message]):
             elif not isinstance(error, asyncio.CancelledError):
                 self._asks += 1  # it may have collected a batch for an outer loop
         self._begin()
-        key = object()
+        key = _failures.begin_loop()
         self._at_work[key] = _failures.begin_work()
         asks = self._asks
         return _native.Loop(ended, self._take, wait)
@@ -447,33 +448,51 @@ class Consumer(Source[Message]):
         self._ask()
         return await super().receive(timeout)
 
-    async def _find_caller(self) -> object:
-        """Returns the thread or task that waits for the current one. A job may close through
+    def _may_await_caller(self, owner: object) -> bool:
+        """Is this owner of the context still at the work in which it created the current task?"""
+        own = [key for key, taker in self._at_work.copy().items() if taker is owner]
+        if any(isinstance(key, int) and key > _failures.newest_loop.get() for key in own):
+            return False
+        return not _failures.is_gone(owner) and (bool(own) or self._source.has_job_of(owner))
+
+    async def _find_callers(self) -> list[object]:
+        """Returns the current thread or task, and those that wait for it. A job may close through
         `gather` or `wait_for`, which make a task. It may also leave that task alone, and end."""
-        caller, owner = _failures.current_taker(), _failures.owner.get()()
+        caller = _failures.current_taker()
+        owners = [it for owner in _failures.owners.get() if (it := owner()) not in (None, caller)]
         end = time.monotonic() + OWNER_SECONDS
-        while owner is not None and owner is not caller and not _failures.is_gone(owner) and (
-                owner in self._at_work.copy().values() or self._source.has_job_of(owner)):
-            if time.monotonic() >= end:
-                return owner
+        while (owners := list(filter(self._may_await_caller, owners))) and time.monotonic() < end:
             await self._session.sleep(DRAIN_SECONDS)
-        return caller
+        return [caller, *owners]
+
+    async def _await_others(self, callers: list[object]) -> list[object]:
+        """Waits for all loops and jobs but those that wait for this call, and returns the threads
+        and tasks of those."""
+        own = []
+        suspicious_at = time.monotonic() + OWNER_SECONDS
+        while True:
+            for key, taker in self._at_work.copy().items():
+                if taker in callers or (time.monotonic() >= suspicious_at
+                                        and _failures.awaits_current_thread(taker)):
+                    own.append(taker)
+                    self._at_work.pop(key, None)
+            has_ended = self._source.has_ended() and (not self._source.has_jobs()
+                                                      or time.monotonic() >= self._drain_ends)
+            if has_ended or all(map(_failures.is_gone, self._at_work.copy().values())):
+                return own
+            await self._session.sleep(DRAIN_SECONDS)
 
     async def _finish_drain(self) -> None:
         """Other threads or tasks may still work on messages. librailgun gives up on them if it is
         asked for long, so that begins only when all loops have ended."""
         if not self._is_draining:
             return
-        caller = await self._find_caller()
-        own = [key for key, taker in self._at_work.copy().items() if taker is caller]
-        for key in own:
-            self._at_work.pop(key, None)
-        while not (all(map(_failures.is_gone, self._at_work.copy().values()))
-                   or self._source.has_ended()):
-            await self._session.sleep(DRAIN_SECONDS)
-        awaits_caller = own and id(caller) not in self._turned_away
+        callers = await self._find_callers()
+        own = await self._await_others(callers)
+        awaits_caller = any(id(taker) not in self._turned_away for taker in own)
         if self._turned_away and not self._has_failed and not awaits_caller:
-            is_in_job = self._source.end_jobs(caller)  # then the drain cannot end by itself
+            # Inside a job, the drain cannot end by itself.
+            is_in_job = sum(map(self._source.end_jobs, callers + own)) != 0
             try:
                 while await self._receive(0) is None and not self._has_ended:
                     await self._session.sleep(DRAIN_SECONDS)
@@ -498,6 +517,8 @@ class Consumer(Source[Message]):
         """Takes no more messages, and ends all loops. Those taken can still be acknowledged or
         committed, and `close` waits for that. Does not wait, so a signal handler may call it."""
         self._source.drain(not self._has_failed and not _failures.is_failure(sys.exception()))
+        if not self._is_draining:
+            self._drain_ends = time.monotonic() + self._source.drain_left()
         self._is_draining = True  # only now is it sure that no message comes
         self._session.draining.add(self)
 

@@ -143,6 +143,8 @@ def limit_of(number: int | None) -> int | None:
 
 
 def switch_of(value: bool | None) -> int | None:
+    if isinstance(value, str):  # "false" would count as true
+        raise TypeError(f"expected True, False or None, not {value!r}")
     return None if value is None else 1 + bool(value)
 
 

@@ -404,7 +404,7 @@ class Client:
             per_key: int | None = None, tombstone_age: Seconds | None = None,
             compact_after: Seconds | None = None, refuse_when_full: bool | None = None,
             remove_acked: bool | None = None, timers: bool | None = None,
-            all_partitions: bool = False) -> Stream:
+            retention_force: bool | None = None, all_partitions: bool = False) -> Stream:
         """Creates the stream unless it exists. To change one, give a higher `version`. A lower one
         is ignored. Otherwise, other values than the stored ones raise VERSION_CONFLICT.
 
@@ -421,6 +421,7 @@ class Client:
             "max_age_ms": limit_of(ms_of("max_age", max_age)), "max_records": limit_of(max_records),
             "record_max_bytes": limit_of(record_max_bytes), "dedup_max_ids": dedup_max_ids,
             "retention": choice_of("retention", retention, (None, "limits", "acked", "interest")),
+            "retention_force": switch_of(retention_force),
             "dedup": choice_of("dedup", dedup, (None, "off", "optional", "required", "auto")),
             "dedup_window_ms": limit_of(ms_of("dedup_window", dedup_window)),
             "dedup_reject_duplicates": switch_of(dedup_reject), "table": switch_of(table),

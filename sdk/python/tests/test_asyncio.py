@@ -147,7 +147,7 @@ def test_a_client_outlives_its_event_loop(stream: Stream) -> None:
     asyncio.run(client.close())
 
 
-@pytest.mark.parametrize("shape", ["run", "pool", "loop"])
+@pytest.mark.parametrize("shape", ["run", "pool", "loop", "loop with a task"])
 def test_a_job_may_close_its_consumer_through_another_task(stream: Stream, shape: str) -> None:
     async def main() -> None:
         async with aio.connect() as client:
@@ -157,9 +157,13 @@ def test_a_job_may_close_its_consumer_through_another_task(stream: Stream, shape
                 consumer.drain()
                 await asyncio.gather(consumer.close())
                 closed.append(True)
-            if shape == "loop":
-                async for message in consumer:
+
+            async def task(message: railgun.Message) -> None:
+                with pytest.raises(railgun.ClosedError), message:
                     await job(message)
+            if shape.startswith("loop"):
+                async for message in consumer:
+                    await (job(message) if shape == "loop" else asyncio.gather(task(message)))
             else:
                 await consumer.run(job, concurrency=2 if shape == "pool" else 1)
             while not closed:
@@ -167,3 +171,46 @@ def test_a_job_may_close_its_consumer_through_another_task(stream: Stream, shape
     closed: list[bool] = []
     stream.publish("last")
     asyncio.run(asyncio.wait_for(main(), WAIT))
+
+
+def test_several_jobs_may_close_their_consumer_at_once(stream: Stream) -> None:
+    async def main() -> None:
+        async def job(message: railgun.Message) -> None:
+            await all_have_begun.wait()
+            consumer.drain()
+            await consumer.close()
+            await asyncio.sleep(0.3 * message.offset)
+            finished.append(message.offset)
+        all_have_begun = asyncio.Barrier(3)
+        async with aio.connect() as client:
+            consumer = await client.stream(stream.name).consume("g")
+            await consumer.run(job, concurrency=3)
+    finished: list[int] = []
+    stream.publish_batch(["a", "b", "c"])
+    asyncio.run(asyncio.wait_for(main(), WAIT))
+    assert sorted(finished) == [1, 2, 3]
+
+
+def test_a_task_from_before_a_run_waits_for_its_jobs(stream: Stream,
+                                                     monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main() -> None:
+        async def stop() -> None:
+            await has_begun.wait()
+            consumer.drain()
+            await consumer.close()
+
+        async def job(_: railgun.Message) -> None:
+            has_begun.set()
+            await asyncio.sleep(0.3)
+        has_begun = asyncio.Event()
+        async with aio.connect() as client:
+            consumer = await client.stream(stream.name).consume("g")
+            with await anext(consumer):
+                pass
+            stopping = asyncio.create_task(stop())
+            await consumer.run(job)
+            await stopping
+    monkeypatch.setattr("railgun._sources.OWNER_SECONDS", 0)
+    stream.publish_batch(["warm-up", "job"])
+    asyncio.run(asyncio.wait_for(main(), WAIT))
+    assert stream.group_info("g").lag == 0

@@ -22,6 +22,7 @@ STREAM: dict[str, tuple[Any, Options]] = {
     "subjects": ("options.x", {}), "labels": ({"a": "b"}, {}), "table": (True, {}),
     "per_key": (7, {}), "tombstone_age": (70, {"table": True}),
     "compact_after": (70, {"per_key": 1}), "refuse_when_full": (True, {"max_records": 7}),
+    "retention_force": (True, {"retention": "acked"}),
     "remove_acked": (True, {"retention": "acked"}), "timers": (True, {}),
 }
 GROUP: dict[str, tuple[Any, Options]] = {

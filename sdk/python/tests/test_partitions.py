@@ -3,11 +3,12 @@ import asyncio
 import os
 
 import pytest
-from conftest import WAIT, Node
+from conftest import WAIT, Node, Start
 from test_blocking import take
+from test_run import until
 
 import railgun
-from railgun import Client, Message, Mode, Stream, aio
+from railgun import CancelTimer, Client, Message, Mode, NewTimer, Stream, aio
 
 KEYS = [f"k{number}" for number in range(30)]
 
@@ -144,3 +145,58 @@ def test_the_log_names_the_partition_of_a_failed_job(
     with topic.consume("g", timeout=WAIT) as consumer:
         consumer.run(handle)
     assert "offset 1 of partition 2 has failed" in caplog.text
+
+
+def test_a_job_is_revoked_in_any_partition(node: Node, topic: Stream) -> None:
+    node.adminctl("stream", "set", topic.name, "--timers")
+    for key in KEYS[:6]:
+        topic.schedule("later", name=key, key=key, after=3600)
+        assert topic.revoke(key) == 1
+        with pytest.raises(railgun.NotFoundError):
+            topic.timer(key)
+    assert sorted(record.text for record in topic.read()) == sorted(KEYS[6:])
+
+
+def test_a_crash_beside_a_job_of_another_partition_proves_nothing(topic: Stream,
+                                                                  start: Start) -> None:
+    topic.ensure_group("g", start="latest", isolate=0.2)
+    for partition in 0, 1:
+        topic.partition(partition).publish("x")
+    for _ in range(3):  # then a suspect that was alone has failed
+        program = start("""
+            import threading
+            both = threading.Barrier(2, lambda: os.kill(os.getpid(), 9))
+            stream.consume("g").run(lambda _: both.wait(), concurrency=2)""")
+        assert program.process.wait(WAIT) == -9
+    with topic.consume("g") as consumer:
+        assert [take(consumer).failed for _ in range(2)] == [0, 0]
+
+
+def test_timers_go_by_their_key_and_a_name_means_one(node: Node, client: Client,
+                                                     topic: Stream) -> None:
+    def waiting() -> list[tuple[str, int]]:
+        return sorted((it.name, number) for number in range(3)
+                      for it in topic.partition(number).timers())
+    node.adminctl("stream", "set", topic.name, "--timers")
+    places = {record.text: record.partition for record in topic.read()}
+    timers = topic.schedule_all(NewTimer("x", name=key, key=key, after=3600) for key in KEYS)
+    assert [it.name for it in timers] == KEYS and waiting() == sorted(places.items())
+    moved, *cancelled = KEYS
+    far = next(key for key in KEYS if places[key] not in (0, places[moved]))
+    source = client.ensure_stream(f"{topic.name}-source")
+    source.publish("x")
+    with source.consume("g", transactional=True) as consumer:
+        consumer.commit(take(consumer), {topic.name: [NewTimer("x", name=moved, key=far, after=3600),
+                                                      *map(CancelTimer, cancelled)]})
+    until(lambda: waiting() == [(moved, places[far])])
+
+
+def test_concurrent_settings_in_two_partitions_leave_one_timer(node: Node, topic: Stream) -> None:
+    async def main() -> None:
+        async with aio.connect(timeout=WAIT) as client:
+            await asyncio.gather(*(client.stream(topic.name).partition(number).schedule(
+                "x", name=key, after=3600) for key in KEYS for number in range(3)))
+    node.adminctl("stream", "set", topic.name, "--timers")
+    asyncio.run(main())
+    names = [it.name for number in range(3) for it in topic.partition(number).timers()]
+    assert sorted(names) == sorted(KEYS)

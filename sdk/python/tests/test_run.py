@@ -187,6 +187,19 @@ def test_closing_after_a_drain_waits_for_the_loop_of_another_thread(stream: Stre
     assert stream.group_info("g").lag == 0
 
 
+@pytest.mark.parametrize("concurrency", [1, 2])
+def test_a_job_may_wait_for_a_thread_that_closes(stream: Stream, concurrency: int) -> None:
+    def job(_: railgun.Message) -> None:
+        consumer.drain()
+        with ThreadPoolExecutor() as pool:
+            closed.append(pool.submit(consumer.close).result(WAIT / 2))
+    closed: list[None] = []
+    stream.publish("x")
+    consumer = stream.consume("g")
+    consumer.run(job, concurrency=concurrency)
+    assert closed
+
+
 def test_closing_in_a_loop_does_not_wait_for_its_own_message(stream: Stream, start: Start) -> None:
     stream.publish("x")
     assert start("""
@@ -251,6 +264,22 @@ def test_sigterm_drains_and_ends_the_program(node: Node, stream: Stream, start: 
                                              status: int) -> None:
     assert terminated(node, stream, start, code).end() == (status, "", "")
     assert stream.group_info("g").floor == 1
+
+
+@pytest.mark.parametrize("worker", ["python", "python pool", "adminctl"])
+def test_a_drain_lets_a_job_finish_whose_record_is_removed(stream: Stream, start: Start,
+                                                           worker: str) -> None:
+    stream.publish("x", key="k")
+    command = "echo begun; sleep 2; echo done"
+    program = start(SOON + f"""
+if {worker!r} == "adminctl":
+    os.execlp("adminctl", "adminctl", "consume", stream.name, "-g", "g", "--exec", {command!r})
+stream.consume("g").run(lambda _: os.system({command!r}), concurrency={1 + ("pool" in worker)})
+os._exit(0)""")
+    assert program.line() == "begun"
+    program.process.terminate()
+    assert stream.remove(key="k") == 1
+    assert program.line() == "done"
 
 
 def test_sigterm_lets_a_responder_answer(client: Client, start: Start) -> None:

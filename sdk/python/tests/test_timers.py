@@ -1,12 +1,14 @@
 """What only Python has of timers and priorities: its dates, its outputs and its threads."""
+import os
 import pickle
 import threading
 from datetime import datetime, timedelta, timezone
 
 import pytest
-from conftest import WAIT
+from conftest import WAIT, Node
+from test_run import until
 
-from railgun import Client, Message, NewRecord, NewTimer, NotFoundError, UsageError
+from railgun import Client, Error, Message, NewRecord, NewTimer, NotFoundError, UsageError, connect
 
 
 def test_a_date_needs_a_zone(client: Client) -> None:
@@ -108,3 +110,27 @@ def test_jobs_with_priorities_fill_all_places(client: Client) -> None:
 
     consumer.run(meet, concurrency=4)
     assert not together.broken
+
+
+def test_a_revoke_fails_while_a_run_is_on_its_way(client: Client) -> None:
+    jobs = client.ensure_stream("crowded", timers=True, max_records=1, refuse_when_full=True)
+    jobs.publish("takes the room")
+    due = jobs.schedule("x", name="sweeper", key="sweeper", every=3600, after=0).due
+    until(lambda: jobs.timer("sweeper").due != due)
+    with pytest.raises(TimeoutError, match="still to be stored"):
+        jobs.revoke("sweeper")
+
+
+def test_a_known_message_id_needs_no_room(node: Node) -> None:
+    def is_refused() -> bool:
+        try:
+            jobs.publish("new", id=os.urandom(8))
+        except Error as error:
+            return "quota" in str(error)
+        return False
+    with connect(namespace="tight", timeout=WAIT) as client:
+        jobs = client.ensure_stream("jobs")
+        assert jobs.publish("x", id="known") == 1
+        node.adminctl("quota", "set", "tight", "--bytes", "1B")
+        until(is_refused)
+        assert jobs.publish("x", id="known") == 1
