@@ -124,6 +124,7 @@ const struct command timer_commands[] = {
              "In a Kafka topic, this covers all partitions.\n"
              "Exit code 3 if there was neither a timer nor a record.",
      .what = "revoke timer '$2' of stream '$1'",
+     .connect = ctl_connect,
      .run = timer_revoke},
     {0},
 };

@@ -187,7 +187,18 @@ def test_a_publish_refuses_http_headers_that_it_cannot_obey(node: Node) -> None:
         assert "0 to 255" in web(node, line, b"", 400, Priority="1000")["detail"]
     web(node, "POST old/records", b'{"payload": "x"}', 400, Every="1h",
         Content_Type="application/jsonl")
+    web(node, "POST old/records", b'{"payload": "x", "after": "1h"}', 400,
+        Content_Type="application/jsonl")
     assert web(node, "GET old")["records"] == 0
+
+
+def test_a_schedule_over_http_may_replace_its_runs(node: Node) -> None:
+    ctl(node, "stream ensure chores --timers --table --per-key 0")
+    web(node, "PUT chores/timers/sweep", b"x", 400, Every="1s", Replaces="yes")
+    web(node, "PUT chores/timers/sweep", b"x", Every="1s", Replaces="true")
+    wait_for(lambda: web(node, "GET chores")["next_offset"] > 2)
+    web(node, "DELETE chores/timers/sweep")
+    assert data(node, "timer revoke chores sweep")["removed"] == 1
 
 
 def test_an_ordinary_stream_may_have_the_name_of_a_table(node: Node) -> None:

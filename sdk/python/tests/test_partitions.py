@@ -163,10 +163,11 @@ def test_a_crash_beside_a_job_of_another_partition_proves_nothing(topic: Stream,
     for partition in 0, 1:
         topic.partition(partition).publish("x")
     for _ in range(3):  # then a suspect that was alone has failed
-        program = start("""
+        program = start(f"""
             import threading
             both = threading.Barrier(2, lambda: os.kill(os.getpid(), 9))
-            stream.consume("g").run(lambda _: both.wait(), concurrency=2)""")
+            consumer = client.stream({topic.name!r}).consume("g")
+            consumer.run(lambda _: both.wait(), concurrency=2)""")
         assert program.process.wait(WAIT) == -9
     with topic.consume("g") as consumer:
         assert [take(consumer).failed for _ in range(2)] == [0, 0]
