@@ -40,13 +40,16 @@ enum {
     ONLY_ASKS = 2, /* it is not logged */
     /* The level is raised, or the hold has ended, only when the logds and frontds know it. */
     AWAITS_EFFECT = 4,
+    /* A raftd that knows no leader answers from its own catalogue, which may be behind. */
+    PREFERS_LEADER = 8,
 };
 
 /* An operation without a row needs root, and is logged. */
 static const uint8_t operations[] = {
     [OP(STATUS)] = FOR_OPERATORS | ONLY_ASKS,
-    [OP(AUTHORITIES)] = FOR_OPERATORS | ONLY_ASKS,
-    [OP(STORE)] = FOR_OPERATORS | ONLY_ASKS,
+    [OP(AUTHORITIES)] = FOR_OPERATORS | ONLY_ASKS | PREFERS_LEADER,
+    [OP(STORE)] = FOR_OPERATORS | ONLY_ASKS | PREFERS_LEADER,
+    [OP(STORE_KEY)] = PREFERS_LEADER,
     [OP(CHECK_STORE)] = FOR_OPERATORS | ONLY_ASKS,
     [OP(PLAN)] = FOR_OPERATORS | ONLY_ASKS,
     [OP(REMOVE_NODE)] = FOR_OPERATORS,
@@ -57,7 +60,7 @@ static const uint8_t operations[] = {
     [OP(STEP_DOWN)] = FOR_OPERATORS,
     [OP(REPAIR_STREAM)] = FOR_OPERATORS,
     [OP(SET)] = FOR_OPERATORS,
-    [OP(TOKENS)] = ONLY_ASKS,
+    [OP(TOKENS)] = ONLY_ASKS | PREFERS_LEADER,
     [OP(STORE_LIST)] = ONLY_ASKS,
     [OP(STORE_READ)] = ONLY_ASKS,
     [OP(UPGRADE)] = AWAITS_EFFECT,
@@ -306,6 +309,9 @@ int handle_cluster(struct session *self, const struct frame_view *view, const Ra
                                    .meta = cluster.repair};
         return pass_to_node(self, view, node, &out, RAILGUN__FRAME__BODY_CLUSTER_OK,
                             "its logd cannot be reached");
+    }
+    if (op_is(op, PREFERS_LEADER) && frame_await_leader_briefly(self) != 0) {
+        return ERR_AGAIN;
     }
     if (op != OP(STATUS) && !to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;

@@ -182,8 +182,14 @@ void ledger_unack(struct ledger *self, const struct ack_view *ack)
         struct offset_range_view range = offset_range_view(nack.range);
         if (nack.reject) { /* the Ack has the reason */
             hold_again(self, range.first, range.last, DONE_REJECTED);
+        } else if (ack->late && !nack.no_count && range.first != 0 && range.first == range.last &&
+                   range.last != UINT64_MAX) {
+            /* This nack is repeated too, and a new leader may not know of the delivery. */
+            undo(self, range.first, range.last);
+            ranges_set(self->held, range.first, range.last, 0);
         }
     }
+    bound(self);
 }
 
 void ledger_answered(struct ledger *self, struct span ack_ok)
