@@ -154,8 +154,9 @@ static int cancel_consumer(struct session *self, const struct frame_view *view,
         !cancel.lease && !(channel->consume.returns && conn_state(self->conn) == CONN_DRAINING)) {
         return cancel_leave(self, view, channel);
     }
-    /* The last acknowledgements of a consumer that drains may have been lost with the leader. */
-    bool needs_member = comeback_has_work(channel) ||
+    /* The last acknowledgements of a consumer that drains may have been lost with the leader. With
+     * strict deadlines, a delivery that was lost on its way would wait for its deadline. */
+    bool needs_member = comeback_has_work(channel) || channel->consume.strict_deadlines ||
                         (cancel.drain && ledger_has_reports(&channel->comeback.ledger));
     if (deferred_is_needed(channel) && (!channel->comeback.is_keeping || needs_member)) {
         return deferred_add(channel, view, cancel_consumer);
