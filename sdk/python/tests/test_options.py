@@ -1,13 +1,16 @@
-"""Each option that describes a stream, a group, a record or a timer reaches the server, also inside
-a batch, and an unknown one is refused. An option that is missing in the tables fails the test."""
+"""Each option of a call reaches the server through librailgun, also inside a batch, and an unknown
+one is refused. An option that is missing in the tables fails the test."""
 import inspect
 import json
+import select
+import socket
+import threading
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from conftest import Node
+from conftest import WAIT, Node
 
 import railgun
 from railgun import Client, NewRecord, NewTimer, Stream
@@ -41,6 +44,14 @@ TIMER: dict[str, tuple[Any, Options]] = {
     "zone": ("Asia/Tokyo", {"cron": "@daily"}), "key": ("k", {}), "id": ("i", {}),
     "headers": ({"a": "b"}, {}), "priority": (7, {}), "ttl": (70, {}), "replaces": (True, {}),
 }
+CONSUME: Options = {"group": "other", "mode": "keyed", "start": "latest", "filter": "a.*",
+                    "transactional": True, "prefetch": 7, "prefetch_bytes": 7000, "priority": 7,
+                    "on_demand": True, "name": "n"}
+SUBSCRIBE: Options = {"group": "other", "exchange": "options", "max_messages": 7, "name": "n",
+                      "policy": "conflate", "sticky_by_key": True, "no_echo": True,
+                      "prefer_near": True}
+# These act in the library. test_run.py and test_blocking.py cover them.
+LOCAL = {"timeout", "max_work", "on_event"}
 # Conditions and permissions, which the tests of their refusals cover.
 CONDITIONS = {"expect_offset", "expect_last_id", "fence", "allow_data_loss", "all_partitions"}
 
@@ -55,6 +66,8 @@ def test_the_tables_have_all_options() -> None:
                         (Stream.publish, RECORD), (Stream.publish_async, RECORD),
                         (NewRecord, RECORD), (Stream.schedule, TIMER), (NewTimer, TIMER)):
         assert options_of(call) - CONDITIONS == set(table) - CONDITIONS  # type: ignore[arg-type]
+    assert options_of(Stream.consume) - LOCAL == set(CONSUME)
+    assert options_of(Client.subscribe) - LOCAL == set(SUBSCRIBE)
 
 
 def test_no_call_takes_an_unknown_option() -> None:
@@ -126,3 +139,38 @@ def test_each_field_of_a_timer_is_stored(client: Client) -> None:
             assert jobs.schedule("x", **before | {option: value}).change != "unchanged", option
             timer = NewTimer("x", **before | {option: value})
             assert jobs.schedule_all([timer])[0].change == "unchanged", option
+
+
+def sent_by(node: Node, call: Callable[[Client], Any]) -> bytes:
+    """Returns what a new client sends until the call has opened its consumer or subscription."""
+    def relay() -> None:
+        host, port = node.address.split(":")
+        with listener.accept()[0] as near, socket.create_connection((host, int(port))) as far:
+            while data := (ready := select.select([near, far], [], [])[0][0]).recv(1 << 16):
+                sent.extend(data if ready is near else b"")
+                (far if ready is near else near).sendall(data)
+    sent = bytearray()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=relay, daemon=True).start()
+        with railgun.connect(f"127.0.0.1:{listener.getsockname()[1]}", timeout=WAIT) as client:
+            sent.clear()
+            with call(client):
+                return bytes(sent)
+
+
+@pytest.mark.parametrize("kind, option", [*(("consume", it) for it in CONSUME),
+                                          *(("subscribe", it) for it in SUBSCRIBE)])
+def test_each_option_of_a_source_is_sent(node: Node, client: Client, stream: Stream, kind: str,
+                                         option: str) -> None:
+    def request(options: Options) -> bytes:
+        if kind == "subscribe":
+            return sent_by(node, lambda it: it.subscribe("a", **{"group": stream.name} | options))
+        sent = sent_by(node, lambda it: it.stream(stream.name).consume(**{"group": "g"} | options))
+        stream.delete_group(options.get("group", "g"))
+        return sent
+    client.ensure_exchange("options")
+    changed = request({option: (CONSUME if kind == "consume" else SUBSCRIBE)[option]})
+    plain = [request({}) for _ in range(3)]
+    # Some bytes are random. The others are equal in all plain requests.
+    assert len(changed) != len(plain[0]) or any(
+        byte not in same for byte, *same in zip(changed, *plain) if len(set(same)) == 1)
