@@ -122,6 +122,9 @@ static void put_record(struct output *out, const Railgun__Record *record)
     LOCAL_BUF(beginning);
     words_begin(&beginning, bytes_of(record->payload), PAYLOAD_SHOWN);
     output_number(out, "priority", record->priority);
+    if (record->replaces) {
+        output_boolean(out, "replaces", true);
+    }
     put_bytes(out, "payload",
               output_is_json(out) ? bytes_of(record->payload) : buf_span(&beginning));
     if (record->n_headers == 0) {

@@ -29,6 +29,7 @@ TOKEN = os.environ["RAILGUN_SERVER"].split("//")[1].split("@")[0]
 AUTHORITY = str(FOLDER / "ca.pem")
 TLS = ssl.create_default_context(cafile=AUTHORITY)
 PARTITIONS = 3
+HEARTBEAT_S = 5  # as the manual advises; with their defaults, clients miss a dead node for minutes
 
 Send = Callable[[str], object]
 
@@ -76,6 +77,7 @@ def nats(stream: str) -> Send:
     call("natsOptions_Create", ctypes.byref(options))
     call("natsOptions_SetURL", options, f"tls://{HOST}:{NATS_PORT}".encode())
     call("natsOptions_SetToken", options, TOKEN.encode())
+    call("natsOptions_SetPingInterval", options, ctypes.c_int64(HEARTBEAT_S * 1000))
     call("natsOptions_SetSecure", options, True)
     call("natsOptions_LoadCATrustedCertificates", options, AUTHORITY.encode())
     call("natsConnection_Connect", ctypes.byref(connection), options)
@@ -130,6 +132,7 @@ def read_as_group(topic: str) -> list[str]:
 def amqp(queue: str) -> Send:
     """AMQP's clients do not reconnect by themselves: the program does, and publishes again."""
     where = pika.URLParameters(f"amqps://any:{TOKEN}@{HOST}:{AMQP_PORT}/%2F")
+    where.heartbeat = HEARTBEAT_S
     where.ssl_options = pika.SSLOptions(TLS, HOST)
 
     def connect() -> Any:

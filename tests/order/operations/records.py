@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from functools import partial
 
-from ..cluster import Node
+from ..cluster import FAR, Node
 from ..frames import Fields
 from ..scene import EVERY, Case, Scene, batch, operation
 
@@ -167,6 +167,20 @@ def set_timer(scene: Scene) -> Case:
         [CREATED],
         timers(stream),
         [b"t"],
+    )
+
+
+@operation(layouts=(FAR,))
+def move_timer_to_another_partition(scene: Scene) -> Case:
+    first, second = (f"{scene.name}._p{number}" for number in range(2))
+    scene.there.adminctl("stream", "ensure", scene.name, "--partitions", "2", "--timers")
+    scene.place_streams()
+    scene.there.ask("timers", op="SET", stream=first, batch=TIMER)
+    return Case(
+        lambda: changes(scene.client.ask("timers", op="SET", stream=second, batch=TIMER)),
+        [CREATED],
+        lambda node: [timers(first)(node), timers(second)(node)],
+        [[], [b"t"]],
     )
 
 
