@@ -76,7 +76,9 @@ TEST_WITHIN(publishers_to_streams_that_are_down_hold_up_nobody_else, 240)
         make_on_first_node(&cluster, names[i]);
         ck_assert_int_eq(rg_connect(cluster.addresses[1], &patient, &clients[i]), 0);
     }
-    ck_assert_int_eq(rg_consume(clients[0], "orders", "shop", NULL, &consumer), 0);
+    struct rg_client *worker = NULL; /* an acknowledgement waits for its own client's publishes */
+    ck_assert_int_eq(rg_connect(cluster.addresses[1], &patient, &worker), 0);
+    ck_assert_int_eq(rg_consume(worker, "orders", "shop", NULL, &consumer), 0);
     cluster_wait_ok(&cluster, 1);
     cluster_crash(&cluster, 0);
     for (int i = 0; i < DEAD * BATCHES; i++) {
@@ -90,6 +92,7 @@ TEST_WITHIN(publishers_to_streams_that_are_down_hold_up_nobody_else, 240)
     }
     ck_assert_uint_lt(answers.all, DEAD * BATCHES); /* those within the shares wait */
     rg_consumer_close(&consumer);
+    rg_close(&worker);
 
     /* The others were refused. The library reports the results of a stream in order, so it tells
      * that only when the batches before them have their results. */
