@@ -98,7 +98,13 @@ def test_ship_fails_if_the_disk_has_no_room_for_an_upload(_: Node) -> None:
         node.adminctl("stream", "ensure", "s")
         node.adminctl("pub", "s", stdin=os.urandom(200_000).hex())
         disk = node.dir / "data/logd"
-        run("mount", "-o", f"remount,size={shutil.disk_usage(disk).used}", disk)
+
+        def shrink() -> bool:
+            """This fails if logd has written more since the look."""
+            size = f"remount,size={shutil.disk_usage(disk).used}"
+            return subprocess.run(["mount", "-o", size, disk], check=False).returncode == 0
+
+        wait_for(shrink)
         command = node.command("store", "ship")
         ship = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE)
         assert ship.returncode == 5 and "full disk" in ship.stderr, ship.stderr

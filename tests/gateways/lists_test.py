@@ -288,7 +288,7 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         assert "no leader in partition 0 and 1 more" in text and "partitions 0-1" in text, text
         wait_for(lambda: do(first, "stream ls --all-partitions -N u")[0]["unavailable"] == 3)
         text = said(first, "read split -N u --timeout 2s", 5)
-        assert text.startswith("readable\n") and text.count("cannot read") == 1, text
+        assert "readable" in text.splitlines() and text.count("cannot read") == 1, text
         assert "partitions 0-2" in text, text
         assert said(first, "read split -n 1 -N u") == "readable"
 

@@ -36,6 +36,7 @@ is_surplus() { [ "${wanted:-0}" -ge 3 ] && [ "${POD_NAME##*-}" -ge "$wanted" ]; 
 remove_node() {
     wanted=$(wanted_pods) replicas='' progress_s=$(date +%s)
     is_surplus || return 1
+    wait # for the services to drop the pod, because a removed node fails the requests that reach it
     while is_surplus; do
         if limit=12 ctl node remove --local --timeout 10s ||
             limit=5 ctl -o json cluster status | grep -q '"reason": "removed"'; then
