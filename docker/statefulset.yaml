@@ -59,6 +59,7 @@ data:
     }
     remember() { printf '{"data": {%s}}' "$1" | patch "$memory" || return "$UNAVAILABLE"; }
     encoded() { printf '"%s": "%s"' "$1" "$(printf %s "$2" | base64 -w 0)"; }
+    public_keys() { echo "$1" | { while openssl x509 -noout -pubkey 2> /dev/null; do :; done; }; }
     is_listed() { echo "$users" | grep -qF "{\"name\": \"$1\","; }
   
     ensure_user() { # NAME NAMESPACE ROLES RULES-FILE
@@ -88,10 +89,12 @@ data:
             made=$(ctl user token add "$1") || return
         fi
         [ -z "$made" ] || token=$(echo "$made" | sed 's|^railgun://||; s|@.*||')
+        kept=$(echo "$stored" | field data ca.crt | base64 -d)
         fields=$(
             encoded token "$token" && echo
             while read -r key address; do encoded "$key" "railgun://$token@$address/?ca=$pin" && echo; done < addresses
-            [ -z "$authority" ] || encoded ca.crt "$authority"
+            # `cert ca` signs anew at each call. Programs may restart when their Secret changes.
+            [ "$(public_keys "$kept")" = "$(public_keys "$authority")" ] || encoded ca.crt "$authority"
         )
         [ "$(echo "$stored" | grep -cF "$fields")" = "$(echo "$fields" | wc -l)" ] ||
             printf '{"data": {%s}}' "$(echo "$fields" | paste -s -d ,)" | patch "$core/secrets/$2" || {
@@ -135,6 +138,7 @@ data:
     applied='' due_s=0 tried=''
     while sleep 2; do
         read -r checksum < "$declared/checksum"
+        [ "$checksum" = "$applied" ] || applied= # refused values may have been applied in part
         [ "$checksum" != "$applied" ] || [ -s "$declared/users" ] || continue
         [ "$checksum" != "$tried" ] || [ "$(date +%s)" -ge "$due_s" ] || continue
         tried=$checksum due_s=$(($(date +%s) + 5))
@@ -299,6 +303,7 @@ data:
     remove_node() {
         wanted=$(wanted_pods) replicas='' progress_s=$(date +%s)
         is_surplus || return 1
+        wait # for the services to drop the pod, because a removed node fails the requests that reach it
         while is_surplus; do
             if limit=12 ctl node remove --local --timeout 10s ||
                 limit=5 ctl -o json cluster status | grep -q '"reason": "removed"'; then
@@ -419,7 +424,7 @@ spec:
   template:
     metadata:
       labels: {"app":"railgun","app.kubernetes.io/instance":"railgun","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"railgun","app.kubernetes.io/version":"0.6.0"}
-      annotations: {"checksum/scripts":"39020f4d74044e7fa004294736b79ab95dc0a2306742f692b2cf83aea624db3d","eks.amazonaws.com/skip-containers":"frontd,gateway"}
+      annotations: {"checksum/scripts":"8beec860331aaddb03e827c5c5d9038f1dfef54fe0a4273d2dabdc3e41b22bf9","eks.amazonaws.com/skip-containers":"frontd,gateway"}
     spec:
       # Only a pod that is scaled away may need so long. The scripts end any other within 160 s.
       terminationGracePeriodSeconds: 3600
