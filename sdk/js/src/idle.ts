@@ -57,7 +57,7 @@ export class Activity {
     return taken;
   }
 
-  /** How many jobs do nothing but await a drain. They cannot settle their messages before it ends. */
+  /** How many jobs only await a drain. They cannot settle their messages before it ends. */
   get waitingJobs(): number {
     return [...this.drains.values()]
       .filter((it) => it.find((name) => name === FORK || name === this.jobName) === this.jobName)

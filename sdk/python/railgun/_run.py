@@ -70,7 +70,7 @@ class Worker:
         self.errors: list[BaseException] = []  # from other threads or tasks; they end the run
         self.refusal: Error | None = None  # of the server; it ends the run after the jobs
         self.runner = _failures.current_taker()
-        self.loop_number = _failures.begin_loop()
+        self.loop_number: int = _failures.begin_loop()
 
     def start(self, message: Message) -> None:
         raise NotImplementedError

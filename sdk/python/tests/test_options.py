@@ -163,10 +163,11 @@ def sent_by(node: Node, call: Callable[[Client], Any]) -> bytes:
 def test_each_option_of_a_source_is_sent(node: Node, client: Client, stream: Stream, kind: str,
                                          option: str) -> None:
     def request(options: Options) -> bytes:
+        given: Options = {"group": stream.name, **options}
         if kind == "subscribe":
-            return sent_by(node, lambda it: it.subscribe("a", **{"group": stream.name} | options))
-        sent = sent_by(node, lambda it: it.stream(stream.name).consume(**{"group": "g"} | options))
-        stream.delete_group(options.get("group", "g"))
+            return sent_by(node, lambda it: it.subscribe("a", **given))
+        sent = sent_by(node, lambda it: it.stream(stream.name).consume(**given))
+        stream.delete_group(given["group"])
         return sent
     client.ensure_exchange("options")
     changed = request({option: (CONSUME if kind == "consume" else SUBSCRIBE)[option]})
