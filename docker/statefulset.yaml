@@ -139,7 +139,6 @@ data:
     while sleep 2; do
         read -r checksum < "$declared/checksum"
         [ "$checksum" = "$applied" ] || applied= # refused values may have been applied in part
-        [ "$checksum" != "$applied" ] || [ -s "$declared/users" ] || continue
         [ "$checksum" != "$tried" ] || [ "$(date +%s)" -ge "$due_s" ] || continue
         tried=$checksum due_s=$(($(date +%s) + 5))
         ctl cluster status > /dev/null 2>&1
@@ -151,10 +150,9 @@ data:
         *) echo "the declared users and streams are refused: $problem" >&2 ;;
         esac
         text=$(echo "$problem" | tr -c '[:print:]' ' ' | tail -c 4000 | sed 's/[\\"]/\\&/g; s/ *$//')
-        if [ "$checksum $text" != "${reported:-}" ]; then
-            remember "\"declared\": \"$checksum\", \"problem\": \"$text\"" || continue
-        fi
-        reported="$checksum $text" due_s=$(($(date +%s) + 60))
+        # Each time, because `helm upgrade --force-replace` erases it.
+        remember "\"declared\": \"$checksum\", \"problem\": \"$text\"" || continue
+        due_s=$(($(date +%s) + 60))
         [ -n "$problem" ] || applied=$checksum
     done
   pod.sh: |
@@ -234,15 +232,17 @@ data:
     # shellcheck shell=sh disable=SC2154 # pod.sh sets the variables
   
     # Keeps the cluster's ID outside the volumes. A node that is given the ID never founds a cluster.
-    # The version in the patch lets only the first pod succeed.
+    # The version in the patch lets only the first pod succeed. `helm upgrade --force-replace` erases
+    # the ID, so the pods look again each minute.
     remember_cluster() {
         until [ -s "$data/raftd/cluster-id" ]; do sleep 1; done
-        until
+        while :; do
             known=$(api "$memory") && { [ -n "$(echo "$known" | field data cluster-id)" ] ||
                 printf '{"metadata": {"resourceVersion": "%s"}, "data": {"cluster-id": "%s"}}' \
                     "$(echo "$known" | field metadata resourceVersion)" "$(cat "$data/raftd/cluster-id")" |
-                patch "$memory" 2> /dev/null; }
-        do sleep 5; done
+                patch "$memory" 2> /dev/null; } && sleep 55
+            sleep 5
+        done
     }
   
     # An earlier pod has removed this node (stop.sh), so this one joins as a new node. The mark is first
@@ -259,9 +259,9 @@ data:
         RAILGUN_RAFTD_CLUSTER_ZONE=$(api "api/v1/nodes/$POD_MACHINE" --retry 3 | field metadata topology.kubernetes.io/zone)
         export RAILGUN_RAFTD_CLUSTER_ZONE
     fi
-    if [ -z "${POD_CLUSTER_ID:-}" ]; then
-        remember_cluster &
-    elif raftd --print-config | grep -q '^    id = '; then # --reuse-values may keep an image without this key
+    remember_cluster &
+    # --reuse-values may keep an image that lacks the key `id`.
+    if [ -n "${POD_CLUSTER_ID:-}" ] && raftd --print-config | grep -q '^    id = '; then
         export RAILGUN_RAFTD_CLUSTER_ID="$POD_CLUSTER_ID"
     fi
   stop.sh: |
@@ -424,7 +424,7 @@ spec:
   template:
     metadata:
       labels: {"app":"railgun","app.kubernetes.io/instance":"railgun","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"railgun","app.kubernetes.io/version":"0.6.0"}
-      annotations: {"checksum/scripts":"8beec860331aaddb03e827c5c5d9038f1dfef54fe0a4273d2dabdc3e41b22bf9","eks.amazonaws.com/skip-containers":"frontd,gateway"}
+      annotations: {"checksum/scripts":"9773dd0da65b4610ea575a0b0f138a7ed2ad5e7bbad8836a8673e28d19d4997a","eks.amazonaws.com/skip-containers":"frontd,gateway"}
     spec:
       # Only a pod that is scaled away may need so long. The scripts end any other within 160 s.
       terminationGracePeriodSeconds: 3600

@@ -55,6 +55,7 @@ for value in nameOverride=bus fullnameOverride=shop-bus; do
 done
 refused '52 characters' --set "nameOverride=$(printf 'n%.0s' {1..45})"
 refused external.host --set external.type=NodePort
+refused "without a port" --set external.type=NodePort,external.host=a.example:30470
 refused access=none --set external.type=NodePort,external.host=a.example,access=read
 refused external.brokers --set external.type=LoadBalancer,external.host=192.0.2.1,kafka=true
 refused 'roles or rules' --set-json 'users={"shop": {}}'

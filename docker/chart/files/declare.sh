@@ -98,7 +98,6 @@ applied='' due_s=0 tried=''
 while sleep 2; do
     read -r checksum < "$declared/checksum"
     [ "$checksum" = "$applied" ] || applied= # refused values may have been applied in part
-    [ "$checksum" != "$applied" ] || [ -s "$declared/users" ] || continue
     [ "$checksum" != "$tried" ] || [ "$(date +%s)" -ge "$due_s" ] || continue
     tried=$checksum due_s=$(($(date +%s) + 5))
     ctl cluster status > /dev/null 2>&1
@@ -110,9 +109,8 @@ while sleep 2; do
     *) echo "the declared users and streams are refused: $problem" >&2 ;;
     esac
     text=$(echo "$problem" | tr -c '[:print:]' ' ' | tail -c 4000 | sed 's/[\\"]/\\&/g; s/ *$//')
-    if [ "$checksum $text" != "${reported:-}" ]; then
-        remember "\"declared\": \"$checksum\", \"problem\": \"$text\"" || continue
-    fi
-    reported="$checksum $text" due_s=$(($(date +%s) + 60))
+    # Each time, because `helm upgrade --force-replace` erases it.
+    remember "\"declared\": \"$checksum\", \"problem\": \"$text\"" || continue
+    due_s=$(($(date +%s) + 60))
     [ -n "$problem" ] || applied=$checksum
 done

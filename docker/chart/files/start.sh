@@ -2,15 +2,17 @@
 # shellcheck shell=sh disable=SC2154 # pod.sh sets the variables
 
 # Keeps the cluster's ID outside the volumes. A node that is given the ID never founds a cluster.
-# The version in the patch lets only the first pod succeed.
+# The version in the patch lets only the first pod succeed. `helm upgrade --force-replace` erases
+# the ID, so the pods look again each minute.
 remember_cluster() {
     until [ -s "$data/raftd/cluster-id" ]; do sleep 1; done
-    until
+    while :; do
         known=$(api "$memory") && { [ -n "$(echo "$known" | field data cluster-id)" ] ||
             printf '{"metadata": {"resourceVersion": "%s"}, "data": {"cluster-id": "%s"}}' \
                 "$(echo "$known" | field metadata resourceVersion)" "$(cat "$data/raftd/cluster-id")" |
-            patch "$memory" 2> /dev/null; }
-    do sleep 5; done
+            patch "$memory" 2> /dev/null; } && sleep 55
+        sleep 5
+    done
 }
 
 # An earlier pod has removed this node (stop.sh), so this one joins as a new node. The mark is first
@@ -27,8 +29,8 @@ if [ -z "${RAILGUN_RAFTD_CLUSTER_ZONE:-}" ] && [ -n "${POD_MACHINE:-}" ]; then
     RAILGUN_RAFTD_CLUSTER_ZONE=$(api "api/v1/nodes/$POD_MACHINE" --retry 3 | field metadata topology.kubernetes.io/zone)
     export RAILGUN_RAFTD_CLUSTER_ZONE
 fi
-if [ -z "${POD_CLUSTER_ID:-}" ]; then
-    remember_cluster &
-elif raftd --print-config | grep -q '^    id = '; then # --reuse-values may keep an image without this key
+remember_cluster &
+# --reuse-values may keep an image that lacks the key `id`.
+if [ -n "${POD_CLUSTER_ID:-}" ] && raftd --print-config | grep -q '^    id = '; then
     export RAILGUN_RAFTD_CLUSTER_ID="$POD_CLUSTER_ID"
 fi

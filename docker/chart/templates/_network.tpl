@@ -35,6 +35,9 @@ each pod. Only `brokers` depends on the number of pods. */}}
       {{- fail "external.type would admit strangers without a token or TLS. Set access=none,plaintext=false" }}
     {{- end }}
     {{- $host := required "external.type needs external.host, the name by which clients reach the cluster" $given.host }}
+    {{- if regexMatch "^[^:]+:[0-9]+$" $host }}
+      {{- fail "external.host is a name or an address, without a port" }}
+    {{- end }}
     {{- $is_address := regexMatch "^[0-9.]+$|:" $host }}
     {{- $host = contains ":" $host | ternary (printf "[%s]" $host) $host }}
     {{- $kafka := (include "railgun.ports" . | fromJson).kafka }}

@@ -3,7 +3,7 @@
 {{- $part := .Values.nameOverride | default "" }}
 {{- $name := contains $part .Release.Name | ternary .Release.Name (print .Release.Name "-" $part) }}
 {{- $name = .Values.fullnameOverride | default $name }}
-{{- if and (ne $name .Release.Name) (gt (len $name) 52) }}
+{{- if and (or .Release.IsInstall (ne $name .Release.Name)) (gt (len $name) 52) }}
   {{- fail (print "the name " $name " has more than 52 characters: set fullnameOverride") }}
 {{- end }}
 {{- $name }}
@@ -11,7 +11,7 @@
 
 {{- /* The bytes of a quantity such as 1.5Gi. */}}
 {{- define "railgun.bytes" -}}
-{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $units := dict "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
 {{- $unit := toString . | regexFind "[A-Za-z]*$" }}
 {{- toString . | trimSuffix $unit | float64 | mulf (get $units $unit | default 1) }}
 {{- end }}

@@ -27,7 +27,7 @@ metadata:
   name: {{ trunc 45 $name }}-declared-{{ toJson .Values | print .Chart.Version | sha256sum | trunc 8 }}
   labels: {{ $labels }}
   annotations:
-    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook: post-install,post-upgrade,post-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 0
@@ -35,10 +35,16 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels: {{ include "railgun.labels" (list . (dict "app" nil "app.kubernetes.io/component" "declared")) }}
+      labels: {{ include "railgun.labels" (list . .Values.podLabels (dict "app" nil "app.kubernetes.io/component" "declared")) }}
     spec:
       restartPolicy: Never
       {{- include "railgun.pod" . }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with (.Values.affinity | default dict).nodeAffinity }}
+      affinity: {nodeAffinity: {{ toJson . }}}
+      {{- end }}
       volumes:
         - name: scripts
           configMap: {name: {{ $name }}-scripts}
