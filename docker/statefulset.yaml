@@ -82,7 +82,8 @@ data:
   
     # Keeps the token of the Secret while it is valid. `made` has the string of a user who is new.
     fill_secret() { # USER SECRET
-        stored=$(api "$core/secrets/$2") || return "$UNAVAILABLE"
+        stored=$(api "$core/secrets/$2") ||
+            { echo "cannot read the Secret $2; if it was deleted, run helm upgrade" >&2 && return "$UNAVAILABLE"; }
         token=$(echo "$stored" | field data token | base64 -d)
         tokens=$(ctl -o json user token ls "$1") || return
         if [ -z "$made" ] && ! echo "$tokens" | grep -qF "\"id\": \"$(echo "$token" | cut -c 6-13)\""; then
@@ -105,7 +106,8 @@ data:
   
     apply_users() {
         known=$(api "$memory") && users=$(ctl -o json user ls) || return "$UNAVAILABLE"
-        before=$(echo "$known" | field data users) now=$(cut -d ' ' -f 1 users | paste -s -d ' ')
+        listed=$(cat users) || return "$UNAVAILABLE" # no file must not be taken for no users
+        before=$(echo "$known" | field data users) now=$(echo "$listed" | cut -d ' ' -f 1 | paste -s -d ' ')
         pin=$(ctl -o json cert ls | sed -n 's/.*"pin": "\([a-z0-9]*\)".*/\1/p' | tail -n 1) authority=
         [ -n "$pin" ] && { [ -e own-certificate ] || authority=$(ctl cert ca); } || return "$UNAVAILABLE"
         for name in $before; do
@@ -132,6 +134,7 @@ data:
             [ ! -e "$file" ] || [ "$checksum" = "$applied" ] || try ctl -N "${file#streams.}" stream ensure -f "$file"
         done
         try apply_users
+        [ -e checksum ] || return "$UNAVAILABLE" # Kubernetes has deleted this version meanwhile
         return "$status"
     }
   
@@ -424,7 +427,7 @@ spec:
   template:
     metadata:
       labels: {"app":"railgun","app.kubernetes.io/instance":"railgun","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"railgun","app.kubernetes.io/version":"0.6.0"}
-      annotations: {"checksum/scripts":"9773dd0da65b4610ea575a0b0f138a7ed2ad5e7bbad8836a8673e28d19d4997a","eks.amazonaws.com/skip-containers":"frontd,gateway"}
+      annotations: {"checksum/scripts":"cebf0a2ba132a177355291a593e7b1684f2ed4a9b0924432f9d67bde4221ccc0","eks.amazonaws.com/skip-containers":"frontd,gateway"}
     spec:
       # Only a pod that is scaled away may need so long. The scripts end any other within 160 s.
       terminationGracePeriodSeconds: 3600
@@ -432,6 +435,7 @@ spec:
       enableServiceLinks: false
       securityContext:
         fsGroup: 7470
+        fsGroupChangePolicy: OnRootMismatch
         runAsGroup: 7470
         runAsNonRoot: true
         runAsUser: 7470

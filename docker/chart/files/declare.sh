@@ -41,7 +41,8 @@ ensure_user() { # NAME NAMESPACE ROLES RULES-FILE
 
 # Keeps the token of the Secret while it is valid. `made` has the string of a user who is new.
 fill_secret() { # USER SECRET
-    stored=$(api "$core/secrets/$2") || return "$UNAVAILABLE"
+    stored=$(api "$core/secrets/$2") ||
+        { echo "cannot read the Secret $2; if it was deleted, run helm upgrade" >&2 && return "$UNAVAILABLE"; }
     token=$(echo "$stored" | field data token | base64 -d)
     tokens=$(ctl -o json user token ls "$1") || return
     if [ -z "$made" ] && ! echo "$tokens" | grep -qF "\"id\": \"$(echo "$token" | cut -c 6-13)\""; then
@@ -64,7 +65,8 @@ fill_secret() { # USER SECRET
 
 apply_users() {
     known=$(api "$memory") && users=$(ctl -o json user ls) || return "$UNAVAILABLE"
-    before=$(echo "$known" | field data users) now=$(cut -d ' ' -f 1 users | paste -s -d ' ')
+    listed=$(cat users) || return "$UNAVAILABLE" # no file must not be taken for no users
+    before=$(echo "$known" | field data users) now=$(echo "$listed" | cut -d ' ' -f 1 | paste -s -d ' ')
     pin=$(ctl -o json cert ls | sed -n 's/.*"pin": "\([a-z0-9]*\)".*/\1/p' | tail -n 1) authority=
     [ -n "$pin" ] && { [ -e own-certificate ] || authority=$(ctl cert ca); } || return "$UNAVAILABLE"
     for name in $before; do
@@ -91,6 +93,7 @@ pass() {
         [ ! -e "$file" ] || [ "$checksum" = "$applied" ] || try ctl -N "${file#streams.}" stream ensure -f "$file"
     done
     try apply_users
+    [ -e checksum ] || return "$UNAVAILABLE" # Kubernetes has deleted this version meanwhile
     return "$status"
 }
 

@@ -23,9 +23,13 @@ installed, or Helm cannot ask (helm template), tokens and TLS are required. */}}
 {{- end }}
 
 {{- /* The value `replicas` counts when it differs from that of the last upgrade. If that is unknown,
-the upgrade only adds pods. */}}
+the upgrade only adds pods. The same holds after a failed upgrade, whose values Helm does not reuse. */}}
 {{- $replicas := .Values.replicas | default 0 | int }}
 {{- $asked := dig "metadata" "annotations" "railgun/replicas-value" "unknown" $set }}
+{{- $last := sub .Release.Revision 1 | printf "sh.helm.release.v1.%s.v%d" .Release.Name | lookup "v1" "Secret" .Release.Namespace }}
+{{- if and (ne $asked (toString $replicas)) (dig "metadata" "labels" "status" "" $last | eq "failed") }}
+  {{- $asked = "unknown" }}
+{{- end }}
 {{- if and (or $set $pod) (or (not $replicas) (eq $asked (toString $replicas))) }}
   {{- $replicas = $running }}
 {{- else }}

@@ -77,7 +77,7 @@ removes a label. */}}
       {{- end }}
       enableServiceLinks: false
       securityContext:
-        {{- $security := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+        {{- $security := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") "fsGroupChangePolicy" "OnRootMismatch" }}
         {{- range list "runAsUser" "runAsGroup" "fsGroup" }}
           {{- if not $v.anyUser }}{{ $_ := set $security . 7470 }}{{ end }}
         {{- end }}

@@ -36,6 +36,9 @@ spec:
   template:
     metadata:
       labels: {{ include "railgun.labels" (list . .Values.podLabels (dict "app" nil "app.kubernetes.io/component" "declared")) }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ include "railgun.texts" . }}
+      {{- end }}
     spec:
       restartPolicy: Never
       {{- include "railgun.pod" . }}
