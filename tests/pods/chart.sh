@@ -63,7 +63,7 @@ refused users.a_b.secret --set 'users.a-b.roles={read},users.a_b.roles={read}'
 refused digests --set digests.logd=latest
 grep -q "frontd:$(sed -n 's/^version: //p' docker/chart/Chart.yaml)$" "$work/all.yaml"
 report $? "the default tag is the chart's version"
-pod_template() { helm template firm docker/chart -s templates/statefulset.yaml -f tests/pods/company.yaml "$@" | sed -n '/^  template:/,$p'; }
+pod_template() { helm template firm docker/chart -s templates/statefulset.yaml -f tests/pods/company.yaml "$@" | sed -n '/^  template:/,$p' | grep .; }
 pod_template --set replicas=1 | cmp - <(pod_template --set replicas=20 --values tests/pods/declared.yaml)
 report $? "neither the number of pods nor users and streams are part of the pod template"
 helm template railgun docker/chart --set podMonitor.enabled=true,metricsSecret=scrape,frontds=2,kafka=true > "$work/monitored.yaml"
