@@ -54,7 +54,9 @@ podman start railgun > /dev/null 2>&1 && wait_for podman healthcheck run railgun
 report $? "it starts again"
 
 # --- without logins, at ports that the engine chooses ---
-start -e $open -v railgun-test:/var/lib/railgun --publish-all --read-only --read-only-tmpfs=false --cap-drop all
+# podman lets go of the ports that it has chosen before it uses them, so a port may be taken by then.
+options=(-e "$open" -v railgun-test:/var/lib/railgun --publish-all --read-only --read-only-tmpfs=false --cap-drop all)
+start "${options[@]}" || { grep -q 'address already in use' "$dir/log" && start "${options[@]}"; }
 report $? "a killed container is replaced by a read-only one with another host name"
 kafka=$(published 19092)
 inside node announce "$kafka" > /dev/null && [[ $(kcat -b "$kafka" -L) == *"broker 1 at $kafka"* ]]
