@@ -80,6 +80,9 @@ static int info_or_cancel(struct ctl *ctl)
 static int timer_revoke(struct ctl *ctl)
 {
     uint64_t removed = 0;
+    if (!ctl->partitions->wants_whole) {
+        return ctl_usage("a name means one timer in all partitions: leave out --partition");
+    }
     int error = rg_timer_revoke(ctl->client, ctl->arguments[0], ctl->arguments[1], &removed);
     if (error != 0) {
         return ctl_fail(ctl, error, rg_last_error(ctl->client), "cannot %s", ctl->what);
@@ -123,6 +126,7 @@ const struct command timer_commands[] = {
              "with that key is not delivered even if it is due, but one that has begun goes on.\n"
              "In a Kafka topic, this covers all partitions.\n"
              "Exit code 3 if there was neither a timer nor a record.",
+     PARTITIONS(.runs_once = true),
      .what = "revoke timer '$2' of stream '$1'",
      .connect = ctl_connect,
      .run = timer_revoke},

@@ -153,7 +153,7 @@ static bool read_ttl(struct publish *self)
             web_fail(self->call, ERR_BAD_REQUEST, "Railgun-Replaces must be true, or left out");
             return false;
         }
-        extras.replaces |= replaces != NULL;
+        batch_extras_append(&self->headers, &(struct batch_record){.replaces = replaces != NULL});
         self->run = extras;
     } else {
         batch_extras_append(&self->headers, &extras);
