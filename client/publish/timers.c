@@ -226,7 +226,10 @@ int rg_timer_revoke(struct rg_client *client, const char *stream, const char *na
     struct rg_partitions partitions = {0};
     struct revoked sum = {0};
     int result = admin_check(client, "rg_timer_revoke", stream != NULL && name != NULL);
-    result = result == 0 ? rg_stream_partitions(client, stream, &partitions) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = rg_stream_partitions(client, stream, &partitions);
     for (size_t i = 0; result == 0 && i < partitions.count; i++) {
         result = revoke_in(client, partitions.streams[i], name, &sum);
     }

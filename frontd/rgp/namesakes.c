@@ -17,6 +17,7 @@ struct removal {
     struct request *asker; /* held; `keep` has its answer */
     unsigned open;
     bool has_failed;
+    bool has_removed;
 };
 
 /* Return the stream of a partition of the topic whose timers are in this table, or NULL. */
@@ -66,10 +67,28 @@ static void append_tombstones(struct span names, struct publish_ok_view ok, bool
     }
 }
 
+/* A single timer that was new in its partition has moved there. In a batch, the tables do not say
+ * which names they have had. */
+static void tell_moved(struct request *asker)
+{
+    struct view_list timers = timers_ok_view(buf_span(&asker->keep)).timers;
+    if (asker->answer != FRAME__TIMERS_OK || timers.count != 1) {
+        return;
+    }
+    LOCAL_BUF(info);
+    pb_append_without(&info, view_last_bytes(timers), TIMER_INFO__CHANGE);
+    pb_append_varint(&info, TIMER_INFO__CHANGE, RAILGUN__TIMER_INFO__CHANGE__MOVED);
+    buf_reset(&asker->keep);
+    pb_append_bytes(&asker->keep, TIMERS_OK__TIMERS, buf_span(&info));
+}
+
 /* Answer the client, and free the removal. */
 static void removal_end(struct removal *self)
 {
-    const struct request *asker = self->asker;
+    struct request *asker = self->asker;
+    if (self->has_removed) {
+        tell_moved(asker);
+    }
     if (asker->session != NULL && self->has_failed) {
         session_send_error(asker->session, asker->channel, asker->corr, ERR_TIMEOUT,
                            "it is stored, but another partition may have a timer of its name");
@@ -84,6 +103,7 @@ static void on_removed(struct request *request, enum bus_outcome outcome,
 {
     struct removal *self = request->ud;
     self->has_failed |= outcome != BUS_OK || reply->status != 0;
+    self->has_removed |= !self->has_failed && publish_ok_view(reply->meta).count != 0;
     if (--self->open == 0) {
         struct request *asker = self->asker;
         removal_end(self);
