@@ -106,7 +106,7 @@ data:
   
     apply_users() {
         known=$(api "$memory") && users=$(ctl -o json user ls) || return "$UNAVAILABLE"
-        listed=$(cat users) || return "$UNAVAILABLE" # no file must not be taken for no users
+        listed=$(cat users) || return "$UNAVAILABLE" # a missing file would read as "delete all users"
         before=$(echo "$known" | field data users) now=$(echo "$listed" | cut -d ' ' -f 1 | paste -s -d ' ')
         pin=$(ctl -o json cert ls | sed -n 's/.*"pin": "\([a-z0-9]*\)".*/\1/p' | tail -n 1) authority=
         [ -n "$pin" ] && { [ -e own-certificate ] || authority=$(ctl cert ca); } || return "$UNAVAILABLE"
@@ -153,7 +153,7 @@ data:
         *) echo "the declared users and streams are refused: $problem" >&2 ;;
         esac
         text=$(echo "$problem" | tr -c '[:print:]' ' ' | tail -c 4000 | sed 's/[\\"]/\\&/g; s/ *$//')
-        # Each time, because `helm upgrade --force-replace` erases it.
+        # Report after each pass, because `helm upgrade --force-replace` erases the report.
         remember "\"declared\": \"$checksum\", \"problem\": \"$text\"" || continue
         due_s=$(($(date +%s) + 60))
         [ -n "$problem" ] || applied=$checksum
@@ -427,7 +427,7 @@ spec:
   template:
     metadata:
       labels: {"app":"railgun","app.kubernetes.io/instance":"railgun","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"railgun","app.kubernetes.io/version":"0.6.0"}
-      annotations: {"checksum/scripts":"cebf0a2ba132a177355291a593e7b1684f2ed4a9b0924432f9d67bde4221ccc0","eks.amazonaws.com/skip-containers":"frontd,gateway"}
+      annotations: {"checksum/scripts":"dabe0259dffd4144fa08b1ac5c2517f53a22e40450bb8e46284318306c28b721","eks.amazonaws.com/skip-containers":"frontd,gateway"}
     spec:
       # Only a pod that is scaled away may need so long. The scripts end any other within 160 s.
       terminationGracePeriodSeconds: 3600

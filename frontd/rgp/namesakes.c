@@ -67,8 +67,8 @@ static void append_tombstones(struct span names, struct publish_ok_view ok, bool
     }
 }
 
-/* A single timer that was new in its partition has moved there. In a batch, the tables do not say
- * which names they have had. */
+/* Report a single timer as moved, because another partition has removed its namesake. A batch keeps
+ * its results, because the tables do not say which names they have removed. */
 static void tell_moved(struct request *asker)
 {
     struct view_list timers = timers_ok_view(buf_span(&asker->keep)).timers;
@@ -134,7 +134,7 @@ bool namesakes_remove(struct request *request, struct span publish_ok, struct sp
     if (request->keep.size == 0) {
         return false;
     }
-    LOCAL_BUF(for_lower); /* partitions */
+    LOCAL_BUF(for_lower); /* the tombstones for partitions below that of the request */
     LOCAL_BUF(for_higher);
     append_tombstones(buf_span(&request->keep), publish_ok_view(publish_ok), true, &for_lower);
     append_tombstones(buf_span(&request->keep), publish_ok_view(publish_ok), false, &for_higher);

@@ -1,8 +1,8 @@
 /* namesakes: makes a name mean one timer in a whole Kafka topic. Each partition has its own table
  * of timers, and producers choose the partition. So after a table has stored a timer or its cancel,
  * the other tables remove their older timers of that name, and only then the client is answered.
- * Of two concurrent settings, the one that was stored later stays, or else the one in the
- * higher partition. A transaction removes its namesakes itself (stream/partitions/commit.c). */
+ * Of two concurrent settings, the later setting stays. In a tie, the higher partition wins.
+ * A transaction removes its namesakes itself (stream/partitions/commit.c). */
 #ifndef FRONTD_RGP_NAMESAKES_H
 #define FRONTD_RGP_NAMESAKES_H
 

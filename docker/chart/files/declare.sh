@@ -65,7 +65,7 @@ fill_secret() { # USER SECRET
 
 apply_users() {
     known=$(api "$memory") && users=$(ctl -o json user ls) || return "$UNAVAILABLE"
-    listed=$(cat users) || return "$UNAVAILABLE" # no file must not be taken for no users
+    listed=$(cat users) || return "$UNAVAILABLE" # a missing file would read as "delete all users"
     before=$(echo "$known" | field data users) now=$(echo "$listed" | cut -d ' ' -f 1 | paste -s -d ' ')
     pin=$(ctl -o json cert ls | sed -n 's/.*"pin": "\([a-z0-9]*\)".*/\1/p' | tail -n 1) authority=
     [ -n "$pin" ] && { [ -e own-certificate ] || authority=$(ctl cert ca); } || return "$UNAVAILABLE"
@@ -112,7 +112,7 @@ while sleep 2; do
     *) echo "the declared users and streams are refused: $problem" >&2 ;;
     esac
     text=$(echo "$problem" | tr -c '[:print:]' ' ' | tail -c 4000 | sed 's/[\\"]/\\&/g; s/ *$//')
-    # Each time, because `helm upgrade --force-replace` erases it.
+    # Report after each pass, because `helm upgrade --force-replace` erases the report.
     remember "\"declared\": \"$checksum\", \"problem\": \"$text\"" || continue
     due_s=$(($(date +%s) + 60))
     [ -n "$problem" ] || applied=$checksum

@@ -356,7 +356,7 @@ static void setting_done(struct job *job)
 uint32_t partition_of_timer(const struct session *session, const struct topic *topic,
                             const struct batch_record *record)
 {
-    /* Before that level, a name that is set in another partition would get a second timer. */
+    /* Below level 7, nothing removes namesakes, so all timers stay in partition 0. */
     return catalog_has_level(session->frontd->catalog, CLUSTER_LEVEL_SEVEN)
                ? partition_of_key(timer_view(record->timer).key, topic->count)
                : 0;
