@@ -155,11 +155,12 @@ struct rg_options {
     void *ud;
 };
 
-/* Connect to the first of "host:port[,host:port...]" that answers; RG_ERR_CLOSED: none does. A host
- * is a name, an IPv4 or an [IPv6] address; the default port is 7470. For encryption or a token,
- * give a connection string ("railgun://...") or a file with it ("file:PATH"):
- * docs/operate/security.md. Each attempt looks names up and tries each address once, with an equal
- * share of its time. */
+/* Connect to one of "host:port[,host:port...]"; RG_ERR_CLOSED: none answers. A host is a name, an
+ * IPv4 or an [IPv6] address; the default port is 7470. For encryption or a token, give a connection
+ * string ("railgun://...") or a file with it ("file:PATH"): docs/operate/security.md. The hosts are
+ * tried in a random order, so that clients spread over the nodes. To keep your order, end the list
+ * or the connection string with the option "?order=listed". Each attempt looks names up and tries
+ * each address once, with an equal share of its time. */
 int rg_connect(const char *server, const struct rg_options *options, struct rg_client **ret_client);
 /* Send what is queued (for at most request_timeout_ms), then close. All open completions are called
  * before this returns. Does not wait for replies: open requests end with RG_ERR_TIMEOUT if sent,
@@ -354,6 +355,11 @@ struct rg_read_options {
 };
 int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_start start,
                         const struct rg_read_options *options, struct rg_reader **ret_reader);
+/* Like rg_reader_open_with, for an offset that the program has saved with the stream's ID (16
+ * bytes; NULL: any). RG_ERR_STREAM_CHANGED: the name belongs to another stream now. */
+int rg_reader_open_pinned(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                          struct rg_start start, const struct rg_read_options *options,
+                          struct rg_reader **ret_reader);
 /* RG_ERR_CORRUPT: stored data is damaged; rg_last_error names the range, and the next call
  * continues after it, except in a whole topic. RG_ERR_STREAM_CHANGED: the stream is deleted and
  * another has got its name. RG_ERR_OUT_OF_RANGE: a watcher has missed a deletion; read all keys
@@ -368,8 +374,7 @@ uint64_t rg_reader_end(const struct rg_reader *reader);
 /* Has the reader been at the end once? With last_per_key, it has then returned every key. */
 bool rg_reader_caught_up(const struct rg_reader *reader);
 /* The ID of the stream: 16 bytes, valid as long as the reader. NULL: unknown, because the first
- * read found damaged data. If you save an offset, save the ID, too, and compare it before you
- * continue there: the name may belong to another stream by then. */
+ * read found damaged data. If you save an offset, save the ID, too, for rg_reader_open_pinned. */
 const uint8_t *rg_reader_stream_id(const struct rg_reader *reader);
 void rg_reader_close(struct rg_reader **reader);
 
@@ -379,6 +384,15 @@ void rg_reader_close(struct rg_reader **reader);
 int rg_get(struct rg_client *client, const char *stream, struct rg_bytes key,
            struct rg_record **ret_record);
 void rg_record_free(struct rg_record **record);
+
+struct rg_records {
+    struct rg_record **items;
+    size_t count;
+};
+/* Get the last `count` records with this key, newest first; 0: all. Tombstones are included. */
+int rg_history(struct rg_client *client, const char *stream, struct rg_bytes key, uint64_t count,
+               struct rg_records *ret_records);
+void rg_records_free(struct rg_records *records);
 
 #define RG_ABSENT UINT64_MAX
 struct rg_put_options { /* zeroed or NULL: no condition, and the table's default expiry */
@@ -391,6 +405,18 @@ int rg_put(struct rg_client *client, const char *stream, const struct rg_message
            const struct rg_put_options *options, uint64_t *ret_offset);
 int rg_delete(struct rg_client *client, const char *stream, struct rg_bytes key,
               const struct rg_put_options *options, uint64_t *ret_offset);
+
+struct rg_appended {
+    /* The offset of the last message, which is the `if_offset` for the next append. With
+     * RG_ERR_WRONG_OFFSET: the offset of the key's newest record, or 0. */
+    uint64_t offset;
+    bool is_duplicate; /* the stream had all these message IDs, so nothing was stored now */
+};
+/* Append messages to one key, all or none, if the key's newest record has the offset `if_offset`
+ * (0: the key has no record). Otherwise RG_ERR_WRONG_OFFSET. Each message must have this key or
+ * none. Other results as of rg_publish_batch. `ret_appended` may be NULL. */
+int rg_append(struct rg_client *client, const char *stream, struct rg_bytes key, uint64_t if_offset,
+              const struct rg_message *messages, size_t count, struct rg_appended *ret_appended);
 
 /* --- consuming in groups --- */
 struct rg_consumer;
@@ -477,6 +503,16 @@ int rg_consume(struct rg_client *client, const char *stream, const char *group,
 int rg_consume_with(struct rg_client *client, const char *stream, const char *group,
                     const struct rg_consume_options *options, const char *filter, unsigned flags,
                     struct rg_consumer **ret_consumer);
+/* Like rg_consume_with, for a program that saves its position with the stream's ID (16 bytes; NULL:
+ * any). With RG_START_OFFSET, the consumer misses nothing from that offset on: a group that has
+ * passed the offset moves back. A group without other members also moves forward.
+ * RG_ERR_STREAM_CHANGED: the name belongs to another stream now. RG_ERR_OUT_OF_RANGE: the stream
+ * has lost the records from that offset on, or has not reached the offset. */
+int rg_consume_pinned(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                      const char *group, const struct rg_consume_options *options,
+                      const char *filter, unsigned flags, struct rg_consumer **ret_consumer);
+/* The ID of the stream: 16 bytes, valid as long as the consumer. NULL for a whole topic. */
+const uint8_t *rg_consumer_stream_id(const struct rg_consumer *consumer);
 /* Pull the next message. */
 int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
                      struct rg_record *ret_record);
@@ -550,6 +586,12 @@ struct rg_txn {
     const struct rg_output *outputs;
     size_t output_count;
 };
+
+/* Put this among the `headers` of an output's first message, to make that output an append as of
+ * rg_append. All its messages must have the same key. A commit may have one append, and no other
+ * output to that stream. If the key's newest record has another offset than *if_offset, the commit
+ * fails with RG_ERR_WRONG_OFFSET, and its messages come again at once, without a failure. */
+struct rg_header rg_with_if_offset(const uint64_t *if_offset);
 
 /* Acknowledge messages and publish outputs in one step: both happen exactly once, or neither.
  *   RG_OK           the acknowledgements and all outputs are on stable storage
@@ -739,6 +781,11 @@ int rg_subscribe(struct rg_client *client, const struct rg_subscribe_options *op
 /* Pull the next message. RG_ERR_CLOSED: the server has ended the subscription, and none is left. */
 int rg_subscription_next(struct rg_subscription *subscription, uint32_t timeout_ms,
                          struct rg_es_delivery *ret_delivery);
+/* How long the requester still waits for the reply to this delivery, in milliseconds. Call it while
+ * the delivery is valid. UINT32_MAX: it has no deadline. You never get a request whose deadline has
+ * passed. Under overload, the library also skips those that you would answer too late. */
+uint32_t rg_time_left_ms(const struct rg_subscription *subscription,
+                         const struct rg_es_delivery *delivery);
 /* Allow more messages. RG_ERR_USAGE if credit_messages was not set. */
 int rg_subscription_grant(struct rg_subscription *subscription, uint64_t messages);
 /* Unsubscribe. After this returns, no callback runs. Queued messages go to another member of the
@@ -990,14 +1037,19 @@ int rg_group_pause(struct rg_client *client, const char *stream, const char *gro
 int rg_group_resume(struct rg_client *client, const char *stream, const char *group,
                     bool *ret_changed);
 /* Set the position: everything before `to` counts as acknowledged, everything else is delivered
- * (again) as on the first attempt. Members lose what they hold (RG_EVENT_SEEK). *ret_floor (may be
- * NULL): the last offset that counts as acknowledged. */
+ * (again) as on the first attempt. Members lose what they hold (RG_EVENT_SEEK), their earlier
+ * acknowledgements are refused, and an exclusive group gets a new epoch. *ret_floor (may be NULL):
+ * the last offset that counts as acknowledged. */
 int rg_group_seek(struct rg_client *client, const char *stream, const char *group,
                   struct rg_start to, enum rg_on_gap on_gap, uint64_t *ret_floor);
 /* `flags`: RG_ALL_PARTITIONS, RG_ALLOW_DATA_LOSS. */
 int rg_group_seek_with(struct rg_client *client, const char *stream, const char *group,
                        struct rg_start to, enum rg_on_gap on_gap, unsigned flags,
                        uint64_t *ret_floor);
+/* The same, but RG_ERR_STREAM_CHANGED unless the stream has this ID (16 bytes; NULL: any). */
+int rg_group_seek_pinned(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                         const char *group, struct rg_start to, enum rg_on_gap on_gap,
+                         unsigned flags, uint64_t *ret_floor);
 /* For programs that read a stream and keep their position in a group: everything up to `floor`
  * counts as acknowledged, and nothing after it. `note` (may be NULL, at most 8 KiB) is kept with
  * it. Creates the group, and needs only the right to consume. RG_ERR_FENCED: it has consumers. */
