@@ -36,6 +36,7 @@ static void client_free(struct rg_client *self)
     outbox_release(self);
     INVARIANT(list_is_empty(&self->asks.open));
     call_release(&self->last_ping);
+    call_release(&self->clock.ping);
     heap_release(&self->deadlines);
     channels_release(self);
     arrivals_release(self);

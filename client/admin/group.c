@@ -3,6 +3,7 @@
 #include "common/base/err.h"
 
 #include "client/admin/admin.h"
+#include "client/base/stream_pin.h"
 #include "client/base/to_wire.h"
 #include "common/base/minmax.h"
 
@@ -58,7 +59,15 @@ int rg_group_seek_with(struct rg_client *client, const char *stream, const char 
                        struct rg_start to, enum rg_on_gap on_gap, unsigned flags,
                        uint64_t *ret_floor)
 {
+    return rg_group_seek_pinned(client, stream, NULL, group, to, on_gap, flags, ret_floor);
+}
+
+int rg_group_seek_pinned(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                         const char *group, struct rg_start to, enum rg_on_gap on_gap,
+                         unsigned flags, uint64_t *ret_floor)
+{
     LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
+    struct stream_pin pin = stream_pin_of(stream_id);
     Railgun__Start start = start_of(to);
     /* both enums have the same numbers */
     Railgun__GroupControl request = {MESSAGE(group_control), .to = &start,
@@ -68,6 +77,7 @@ int rg_group_seek_with(struct rg_client *client, const char *stream, const char 
     if (to.at == RG_START_DEFAULT) {
         return error_note(ERR_USAGE, "rg_group_seek: `to` is not set");
     }
+    request.has_stream_id = stream_pin_get(&pin, &request.stream_id);
     int result = admin_check_flags(flags, RG_ALL_PARTITIONS | RG_ALLOW_DATA_LOSS);
     result = result < 0
                  ? result

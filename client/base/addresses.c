@@ -11,6 +11,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/rand.h"
 #include "common/base/str.h"
 
 static const char unix_prefix[] = "unix:";
@@ -85,6 +86,12 @@ int addresses_parse(struct addresses *self, const char *text)
         self->items[self->count++].host = mem_strdup(text + strlen(unix_prefix));
         return 0;
     }
+    struct span option = span_after(rest, span_find(rest, '?'));
+    self->is_listed = span_is(option, "?order=listed");
+    if (option.size != 0 && !self->is_listed) {
+        return ERR_USAGE;
+    }
+    rest.size -= option.size;
     for (;;) {
         size_t comma = span_find(rest, ',');
         if (self->count == ADDRESSES_MAX ||
@@ -97,6 +104,16 @@ int addresses_parse(struct addresses *self, const char *text)
             return 0;
         }
         rest = span_make(rest.data + comma + 1, rest.size - comma - 1);
+    }
+}
+
+void addresses_shuffle(struct addresses *self)
+{
+    for (size_t left = self->count; left > 1 && !self->is_listed; left--) {
+        struct address *chosen = &self->items[entropy_u64() % left];
+        struct address last = self->items[left - 1];
+        self->items[left - 1] = *chosen;
+        *chosen = last;
     }
 }
 

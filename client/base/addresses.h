@@ -33,10 +33,14 @@ struct addresses {
     size_t count;
     size_t given;   /* the first ones, which are from the program; valid if there are lists */
     uint32_t lists; /* how many lists came from servers */
+    bool is_listed; /* the program wants its addresses tried in their order */
 };
 
-/* `text`: "host:port[,host:port...]" or "unix:PATH". Returns 0, or ERR_USAGE if it is malformed. */
+/* `text`: "host:port[,host:port...][?order=listed]" or "unix:PATH". Returns 0, or ERR_USAGE if it
+ * is malformed. */
 int addresses_parse(struct addresses *self, const char *text);
+/* Put the addresses in a random order, unless `is_listed`, so that clients spread over the nodes. */
+void addresses_shuffle(struct addresses *self);
 void addresses_release(struct addresses *self);
 /* Add the addresses of other nodes that the server reported. They take the places of those that an
  * earlier report had and this one lacks, except the one with the index `in_use`. Malformed ones are

@@ -245,3 +245,10 @@ void client_close_descriptors(struct rg_client *self)
     descriptor_close(&self->epoll_fd);
     descriptor_close(&self->wake_fd);
 }
+
+int client_check_takes_appends(const struct rg_client *client, const char *what)
+{
+    return client->limits.takes_appends
+               ? 0
+               : error_note(ERR_UNSUPPORTED, "%s needs a server of version 0.6.0", what);
+}

@@ -156,6 +156,7 @@ struct server_limits {
     uint32_t batch_records_max;
     uint32_t frame_bytes_max;
     bool takes_numbers; /* the server stores a numbered publish once, so it may be sent again */
+    bool takes_appends; /* as in HelloOk */
 };
 
 struct lane;
@@ -259,6 +260,14 @@ struct channels {
     uint64_t retry_us; /* when to reattach the channels that are down; UINT64_MAX: never */
 };
 
+/* The request whose time to its reply is being measured (topics/triage.c). */
+struct probe {
+    struct rg_subscription *subscription; /* NULL: there is none */
+    uint64_t reply_to_hash;
+    uint64_t taken_us;
+    uint64_t due_us;
+};
+
 /* Subscriptions, and what waits for their callbacks (subscription.c, arrival.c). */
 struct subscriptions {
     /* number of subscriptions with a full queue: while there are any, nothing is read */
@@ -270,6 +279,15 @@ struct subscriptions {
     struct list spare;    /* struct arrival, to be used again */
     size_t spare_count;
     bool is_malformed; /* a delivery was malformed: the connection must be closed */
+    struct probe probe;
+};
+
+/* What is known of the server's steady clock (conn/server_clock.c). */
+struct server_clock {
+    uint64_t sample_ms; /* 0: the server does not tell its clock */
+    uint64_t sample_us; /* when the sample arrived */
+    uint64_t checked_us;
+    struct call ping;
 };
 
 /* Names of streams or hosts, which are owned. */
@@ -364,6 +382,7 @@ struct rg_client {
     enum client_state state;
     struct conn conn;
     struct server_limits limits;
+    struct server_clock clock;
     uint64_t heartbeat_us;
     char address[CLIENT_ADDRESS_SIZE]; /* the server's address while the state is UP */
     uint64_t drain_deadline_us;
@@ -460,6 +479,8 @@ uint64_t client_request_deadline(const struct rg_client *self, uint64_t now_us);
 int client_check(const struct rg_client *self, const char *function);
 /* Like client_check, for functions that may block: also returns RG_ERR_USAGE on the I/O thread. */
 int client_check_blocking(struct rg_client *self, const char *function);
+/* Returns 0, or ERR_UNSUPPORTED, noted, if the server would ignore `what`. Lock held. */
+int client_check_takes_appends(const struct rg_client *client, const char *what);
 /* Is a queue full because its owner pulls too slowly? Then nothing more is read. */
 bool subscriptions_are_full(const struct rg_client *client);
 void waiter_init(struct waiter *self);

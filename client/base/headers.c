@@ -21,6 +21,7 @@ static const uint8_t TTL_MS_NAME[] = {0xff, 4};
 static const uint8_t REPLACES_NAME[] = {0xff, 5};
 static const uint8_t PRIORITY_NAME[] = {0xff, 6};
 static const uint8_t TIMER_NAME[] = {0xff, 7};
+static const uint8_t IF_OFFSET_NAME[] = {0xff, 8};
 /* A priority is the size of its header's value, so the caller need not keep it anywhere. */
 static const uint8_t PRIORITY_VALUE[UINT8_MAX + 1] = {0};
 
@@ -54,6 +55,22 @@ struct rg_header rg_with_priority(unsigned priority)
 struct rg_header rg_with_timer(const struct rg_when *when)
 {
     return (struct rg_header){{TIMER_NAME, sizeof(TIMER_NAME)}, {when, sizeof(*when)}};
+}
+
+struct rg_header rg_with_if_offset(const uint64_t *if_offset)
+{
+    return (struct rg_header){{IF_OFFSET_NAME, sizeof(IF_OFFSET_NAME)},
+                              {if_offset, sizeof(*if_offset)}};
+}
+
+const struct rg_header *headers_find_if_offset(const struct rg_message *message)
+{
+    for (size_t i = 0; i < message->header_count && i < HEADERS_MAX + EXTRAS_MAX; i++) {
+        if (message->headers[i].name.data == IF_OFFSET_NAME) {
+            return &message->headers[i];
+        }
+    }
+    return NULL;
 }
 
 struct rg_header rg_with_reply_topic(const char *topic)
@@ -156,6 +173,9 @@ int headers_encode_record(struct buf *out, const struct rg_message *message, str
             extras.is_null = true;
         } else if (header->name.data == TIMER_NAME) {
             when = header->value.data;
+        } else if (header->name.data == IF_OFFSET_NAME) {
+            return error_note(ERR_USAGE, "rg_with_if_offset: only in a commit, and only once, in "
+                                         "the first message of an output");
         } else if (header->name.data == PRIORITY_NAME) {
             if (header->value.size > UINT8_MAX) {
                 return error_note(ERR_USAGE, "a priority is a number from 0 to 255");

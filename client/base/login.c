@@ -76,6 +76,7 @@ static int take_string(struct rg_client *client, struct span text, const char *p
     }
     char *hosts = text_or_null(url.hosts);
     result = addresses_parse(&client->addresses, hosts);
+    client->addresses.is_listed = url.is_listed;
     mem_free(hosts);
     return result < 0 ? error_note(result, "the connection string has no valid host:port") : 0;
 }
@@ -130,6 +131,7 @@ int login_take(struct rg_client *client, const char *server)
 {
     _Static_assert((int) ADDRESSES_MAX <= (int) NAMES_MAX, "each host has a place");
     int result = take_server(client, server);
+    addresses_shuffle(&client->addresses);
     for (size_t i = 0; i < client->addresses.count; i++) {
         client->login.hosts.items[client->login.hosts.count++] =
             mem_strdup(client->addresses.items[i].host);

@@ -25,6 +25,14 @@ static inline void stream_pin_set(struct stream_pin *self, struct span id)
     }
 }
 
+/* `id`: 16 bytes from the program; NULL: unknown. */
+static inline struct stream_pin stream_pin_of(const uint8_t *id)
+{
+    struct stream_pin self = {0};
+    stream_pin_set(&self, span_make(id, id != NULL ? sizeof(self.id.bytes) : 0));
+    return self;
+}
+
 /* For the fields `stream_id` and `has_stream_id` of a request. */
 static inline bool stream_pin_get(struct stream_pin *self, ProtobufCBinaryData *ret_id)
 {

@@ -46,8 +46,10 @@ static const char *options_problem(struct span options, struct url *url)
             url->ca = value;
         } else if (span_is(key, "namespace")) {
             url->namespace_ = value;
+        } else if (span_is(key, "order") && span_is(value, "listed")) {
+            url->is_listed = true;
         } else {
-            return "an option is unknown: it has ca and namespace";
+            return "an option is unknown: it has ca, namespace and order=listed";
         }
     }
     return url->namespace_.size != 0 ? name_check(url->namespace_) : NULL;

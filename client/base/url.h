@@ -15,6 +15,7 @@ struct url {
     struct span hosts; /* host:port[,host:port...] */
     struct span ca;
     struct span namespace_;
+    bool is_listed; /* order=listed: the hosts are tried in their order */
 };
 
 /* Does it look like a connection string? Then never print it: it may have a token. */

@@ -29,22 +29,18 @@ static uint64_t confirm_ask(struct rg_client *client)
     return serial;
 }
 
-int confirm_take_pong(struct rg_client *client, struct span body)
+int confirm_take_pong(struct rg_client *client, const struct pong_view *pong)
 {
     struct outbox *outbox = &client->outbox;
-    struct pong_view pong;
     struct error_view refused;
     uint64_t serial = 0;
-    if (pong_view_check(body, &pong) < 0) {
-        return ERR_PROTOCOL;
-    }
-    if (pong.data.size != sizeof(serial)) {
+    if (pong->data.size != sizeof(serial)) {
         return 0; /* a heartbeat */
     }
-    memcpy(&serial, pong.data.data, sizeof(serial));
+    memcpy(&serial, pong->data.data, sizeof(serial));
     outbox->confirmed = max_u64(outbox->confirmed, serial);
-    if (pong.has_refused && outbox->refusal == 0) {
-        outbox->refusal = error_read(pong.refused, &refused);
+    if (pong->has_refused && outbox->refusal == 0) {
+        outbox->refusal = error_read(pong->refused, &refused);
         if (outbox->refusal == 0) {
             return ERR_PROTOCOL;
         }

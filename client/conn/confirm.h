@@ -3,6 +3,8 @@
 #ifndef CLIENT_CONN_CONFIRM_H
 #define CLIENT_CONN_CONFIRM_H
 
+#include "common/wire/client.view.h"
+
 #include "client/base/client.h"
 
 /* --- lock held --- */
@@ -12,6 +14,6 @@
  * ERR_TIMEOUT; errors are noted for rg_last_error. */
 int confirm_outbox(struct rg_client *client, uint64_t until_us);
 /* A Pong has come. Returns 0 or ERR_PROTOCOL. */
-int confirm_take_pong(struct rg_client *client, struct span body);
+int confirm_take_pong(struct rg_client *client, const struct pong_view *pong);
 
 #endif

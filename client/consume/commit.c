@@ -27,7 +27,26 @@ enum {
 struct call_size {
     uint64_t bytes;
     uint64_t records;
+    bool has_append; /* then the call needs a frame of its own, because its failure is usual */
 };
+
+static bool is_append(const struct rg_output *output)
+{
+    return output->count != 0 && headers_find_if_offset(&output->messages[0]) != NULL;
+}
+
+static int append_check(const struct rg_txn *txn, const struct rg_output *append)
+{
+    for (const struct rg_output *other = txn->outputs; other < txn->outputs + txn->output_count;
+         other++) {
+        bool shares_stream = other->count != 0 && strcmp(other->stream, append->stream) == 0;
+        if (other != append && (shares_stream || is_append(other))) {
+            return error_note(ERR_USAGE, "a commit has at most one append, and no other output to "
+                                         "the stream of that append");
+        }
+    }
+    return 0;
+}
 
 static int txn_measure(const struct rg_txn *txn, struct call_size *ret_size)
 {
@@ -58,6 +77,12 @@ static int txn_measure(const struct rg_txn *txn, struct call_size *ret_size)
         }
         size.records += output->count;
     }
+    for (size_t i = 0; i < txn->output_count && !size.has_append; i++) {
+        size.has_append = is_append(&txn->outputs[i]);
+        if (size.has_append && append_check(txn, &txn->outputs[i]) != 0) {
+            return ERR_USAGE;
+        }
+    }
     *ret_size = size;
     return 0;
 }
@@ -86,7 +111,7 @@ static bool frame_takes(const struct commit_frame *frame, const struct rg_txn *t
         streams += output_find(frame, txn->outputs[i].stream) == frame->output_count;
     }
     uint64_t first = COMMIT_ITEMS(frame->ranges, const struct hot_range)->first;
-    return !frame->is_sealed && !frame->consumer->commits.is_single &&
+    return !frame->is_sealed && !size.has_append && !frame->consumer->commits.is_single &&
            consumer_orders_together(frame->consumer, first, txn->offsets[0]) &&
            frame->generation == atomic_load(&frame->consumer->generation) &&
            frame->epoch == frame->consumer->epoch && frame->bytes + size.bytes <= bytes_max &&
@@ -146,6 +171,32 @@ static int take_offsets(struct commit_frame *frame, const struct rg_txn *txn)
                                  (unsigned long long) missing);
 }
 
+/* Encode the first message of an append, which has the condition among its headers. */
+static int begin_append(struct commit_frame *frame, struct commit_output *output,
+                        struct rg_message message)
+{
+    const struct rg_header *condition = headers_find_if_offset(&message);
+    struct rg_header others[HEADERS_MAX + EXTRAS_MAX];
+    size_t count = 0;
+    int error = client_check_takes_appends(frame->consumer->client, "an append in a commit");
+    if (error != 0) {
+        return error;
+    }
+    if (message.header_count > HEADERS_MAX + EXTRAS_MAX) {
+        return error_note(ERR_TOO_LARGE, "more than 32 headers");
+    }
+    for (size_t i = 0; i < message.header_count; i++) {
+        if (&message.headers[i] != condition) {
+            others[count++] = message.headers[i];
+        }
+    }
+    message.headers = others;
+    message.header_count = count;
+    memcpy(&output->if_offset, condition->value.data, sizeof(output->if_offset));
+    output->is_append = frame->is_sealed = true;
+    return publish_encode(frame->consumer->client, &message, &output->records);
+}
+
 static int add_output(struct commit_frame *frame, const struct rg_output *given)
 {
     uint32_t at = output_find(frame, given->stream);
@@ -160,7 +211,9 @@ static int add_output(struct commit_frame *frame, const struct rg_output *given)
     }
     struct commit_share share = {at, output->count, (uint32_t) given->count};
     for (size_t i = 0; error == 0 && i < given->count; i++) {
-        error = publish_encode(frame->consumer->client, &given->messages[i], &output->records);
+        error = i == 0 && is_append(given) ? begin_append(frame, output, given->messages[0])
+                                           : publish_encode(frame->consumer->client,
+                                                            &given->messages[i], &output->records);
     }
     output->count += share.count;
     buf_append(&frame->shares, span_make(&share, sizeof(share)));

@@ -40,6 +40,8 @@ struct commit_output {
     char stream[NAME_SIZE_MAX + 1];
     struct buf records;
     uint32_t count;
+    bool is_append;
+    uint64_t if_offset;
 };
 
 /* One Txn. */

@@ -85,7 +85,7 @@ static struct nack_item nack_for(int error, bool is_of_output)
 {
     bool is_taken_back = error == ERR_STALE_DELIVERY || error == ERR_NOT_DELIVERED ||
                          error == ERR_CHANNEL || (error == ERR_FENCED && !is_of_output);
-    if (is_taken_back || error == ERR_TIMEOUT || error == ERR_CLOSED) {
+    if (is_taken_back || error == ERR_TIMEOUT || error == ERR_CLOSED || error == ERR_WRONG_OFFSET) {
         return (struct nack_item){.has_delay = true};
     }
     if (error_is_for_now(error) || error == ERR_QUOTA) {
@@ -369,7 +369,8 @@ static size_t field_size(size_t size)
 
 static size_t output_size(const struct commit_output *output)
 {
-    return field_size(strlen(output->stream)) + field_size(output->records.size);
+    return field_size(strlen(output->stream)) + field_size(output->records.size) +
+           (output->is_append ? 1 + pb_varint_size(output->if_offset) : 0);
 }
 
 /* Copies the records only once, because the lock is held. */
@@ -410,6 +411,7 @@ static void frame_send(struct commit_frame *frame)
         uint8_t *at = pb_put_varint(pb_put_tag(start, TXN__OUTPUTS, PB_BYTES), output_size(output));
         buf_advance(out, (size_t) (at - start));
         VIEW_WRITE(out, output, WITH(stream, span_of(output->stream)),
+                   .has_key_offset = output->is_append, .key_offset = output->if_offset,
                    WITH(batch, buf_span(&output->records)));
         buf_release(&output->records);
     }

@@ -253,6 +253,7 @@ static void consumer_encode(struct channel *channel, struct buf *out)
         UNLESS_0(ephemeral, self->options.ephemeral),
         UNLESS_0(transactional, (self->flags & RG_CONSUME_TRANSACTIONAL) != 0),
         UNLESS_0(priority, self->options.priority),
+        UNLESS_0(rewinds, self->rewinds && !channel->was_up),
         WITH(identity, self->identity),
         WITH(takes_skips, true),
         WITH(tells_busy, true),
@@ -388,6 +389,14 @@ int rg_consume_with(struct rg_client *client, const char *stream, const char *gr
                     const struct rg_consume_options *options, const char *filter, unsigned flags,
                     struct rg_consumer **ret_consumer)
 {
+    return rg_consume_pinned(client, stream, NULL, group, options, filter, flags, ret_consumer);
+}
+
+int rg_consume_pinned(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                      const char *group, const struct rg_consume_options *options,
+                      const char *filter, unsigned flags, struct rg_consumer **ret_consumer)
+{
+    bool rewinds = stream_id != NULL && options != NULL && options->start.at == RG_START_OFFSET;
     int result = client_check_blocking(client, "rg_consume");
     if (result < 0) {
         return result;
@@ -411,10 +420,17 @@ int rg_consume_with(struct rg_client *client, const char *stream, const char *gr
     if (result == 0 && filter != NULL) {
         result = filter_check(span_of(filter));
     }
+    if (result == 0 && rewinds) {
+        client_lock(client);
+        result = client_check_takes_appends(client, "a saved position");
+        client_unlock(client);
+    }
     if (result < 0) {
         return result;
     }
     struct rg_consumer *self = consumer_new(client, stream, group, options);
+    self->pin = stream_pin_of(stream_id);
+    self->rewinds = rewinds;
     self->filter = filter != NULL ? mem_strdup(filter) : NULL;
     self->flags = flags;
     *ret_consumer = self; /* set it first: callbacks may come before this function returns */
@@ -424,6 +440,12 @@ int rg_consume_with(struct rg_client *client, const char *stream, const char *gr
         consumer_free(self);
     }
     return result;
+}
+
+const uint8_t *rg_consumer_stream_id(const struct rg_consumer *consumer)
+{
+    bool is_known = consumer != NULL && consumer->pin.is_set && !atomic_load(&consumer->is_topic);
+    return is_known ? consumer->pin.id.bytes : NULL;
 }
 
 void rg_consumer_close(struct rg_consumer **consumer)

@@ -87,6 +87,7 @@ struct rg_consumer {
     unsigned flags; /* of rg_consume_with */
     struct rg_consume_options options;
     struct stream_pin pin; /* the stream to which the consumer was attached */
+    bool rewinds;          /* Consume.rewinds, for the first attachment */
 
     atomic_uint generation; /* number of the attachment; deliveries of earlier ones are invalid */
 

@@ -37,6 +37,7 @@ enum {
     READ_WAIT_MS_MAX = 1000,   /* at the end of the stream: longest wait in the server */
     AHEAD_BYTES_MAX = 2 << 20, /* most bytes in pages that wait for the caller */
     AHEAD_PAGES_MAX = 64,
+    HISTORY_LOOK_MS = 5, /* a reader with a key does not return when it has reached the end */
 };
 
 struct page {
@@ -468,6 +469,13 @@ int rg_reader_open(struct rg_client *client, const char *stream, struct rg_start
 int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_start start,
                         const struct rg_read_options *options, struct rg_reader **ret_reader)
 {
+    return rg_reader_open_pinned(client, stream, NULL, start, options, ret_reader);
+}
+
+int rg_reader_open_pinned(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                          struct rg_start start, const struct rg_read_options *options,
+                          struct rg_reader **ret_reader)
+{
     struct buf selection = {0};
     int result = client_check_blocking(client, "rg_reader_open");
     if (result < 0) {
@@ -484,6 +492,7 @@ int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_
     struct rg_reader *self = MEM_NEW(struct rg_reader);
     self->client = client;
     self->stream = mem_strdup(stream);
+    self->pin = stream_pin_of(stream_id);
     self->from = start;
     self->selection = selection;
     self->is_watcher = options != NULL && options->last_per_key;
@@ -661,7 +670,7 @@ void rg_reader_close(struct rg_reader **reader)
     client_unref(client);
 }
 
-/* --- the last record of a key --- */
+/* --- the last records of a key --- */
 
 static struct rg_bytes bytes_moved(struct rg_bytes part, struct rg_bytes from, const uint8_t *to)
 {
@@ -717,4 +726,73 @@ void rg_record_free(struct rg_record **record)
     if (record != NULL) {
         MEM_FREE(*record);
     }
+}
+
+/* Add copies of the records up to the stream's present end to `found`, oldest first. */
+static int copy_to_end(struct rg_reader *reader, struct buf *found)
+{
+    uint64_t until_us = client_request_deadline(reader->client, client_now_us());
+    while (!rg_reader_caught_up(reader)) {
+        struct rg_record record;
+        struct rg_record *copy = NULL;
+        uint64_t before = reader->offset;
+        int result = rg_reader_next(reader, HISTORY_LOOK_MS, &record);
+        if (result == 0 && (result = record_copy(&record, &copy)) == 0) {
+            buf_append(found, span_make(&copy, sizeof(struct rg_record *)));
+        } else if (result != ERR_AGAIN) {
+            return result;
+        }
+        if (reader->offset != before) {
+            until_us = client_request_deadline(reader->client, client_now_us());
+        } else if (client_now_us() >= until_us) {
+            return error_note(ERR_TIMEOUT, "the key's records did not come in time");
+        }
+    }
+    return 0;
+}
+
+int rg_history(struct rg_client *client, const char *stream, struct rg_bytes key, uint64_t count,
+               struct rg_records *ret_records)
+{
+    const struct rg_read_options options = {.key = key};
+    const struct rg_start start = {count != 0 ? RG_START_LAST_N : RG_START_FIRST, count};
+    struct rg_reader *reader = NULL;
+    LOCAL_BUF(found);
+    if (ret_records == NULL || stream == NULL || key.size == 0) {
+        return error_note(ERR_USAGE, "rg_history: an argument is NULL, or the key is empty");
+    }
+    int result = rg_reader_open_with(client, stream, start, &options, &reader);
+    if (result != 0) {
+        return result;
+    }
+    result = copy_to_end(reader, &found);
+    rg_reader_close(&reader);
+    struct rg_record **copies = (struct rg_record **) (void *) found.data;
+    size_t left = found.size / sizeof(struct rg_record *);
+    struct rg_records records = {MEM_NEW_ARRAY(left + 1, struct rg_record *), 0};
+    while (left-- > 0) { /* there are more than `count` if the key has got records meanwhile */
+        if (count == 0 || records.count < count) {
+            records.items[records.count++] = copies[left];
+        } else {
+            mem_free(copies[left]);
+        }
+    }
+    if (result != 0) {
+        rg_records_free(&records);
+        return result;
+    }
+    *ret_records = records;
+    return 0;
+}
+
+void rg_records_free(struct rg_records *records)
+{
+    if (records == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < records->count; i++) {
+        mem_free(records->items[i]);
+    }
+    mem_free((void *) records->items);
+    *records = (struct rg_records){0};
 }

@@ -16,6 +16,7 @@
 #include "client/conn/call.h"
 #include "client/conn/confirm.h"
 #include "client/conn/conn.h"
+#include "client/conn/server_clock.h"
 #include "client/consume/consume.h"
 #include "client/io/io.h"
 #include "client/publish/publish.h"
@@ -56,6 +57,7 @@ static void session_take_limits(struct rg_client *client, const Railgun__HelloOk
     limits->publish_window_first = limits->publish_window;
     limits->publish_rate = value_or(ok->publish_rate, UINT64_MAX);
     limits->takes_numbers = ok->takes_numbers;
+    limits->takes_appends = ok->takes_appends;
     uint64_t heartbeat_ms = value_or(ok->heartbeat_ms, client->options.heartbeat_ms);
     client->heartbeat_us = max_u64(heartbeat_ms, HEARTBEAT_MS_MIN) * 1000;
     client->conn.inbox.frame_bytes_max = limits->frame_bytes_max;
@@ -92,6 +94,7 @@ static int session_hello_ok(struct rg_client *client, const Railgun__HelloOk *ok
         return ERR_AUTH_FAILED;
     }
     session_take_limits(client, ok);
+    server_clock_start(client, ok->clock_ms);
     session_learn_peers(client, ok->peers, ok->n_peers);
     client->scout.reach = reach;
     reconnect_up(client);
@@ -171,6 +174,16 @@ static int session_answer(struct rg_client *client, const struct frame_view *vie
     call_finish(client, LIST_ENTRY(pending, struct call, pending), result, view->field,
                 session_keep(client, view->body));
     return 0;
+}
+
+static int session_pong(struct rg_client *client, const struct frame_view *view)
+{
+    struct pong_view pong;
+    if (pong_view_check(view->body, &pong) < 0) {
+        return ERR_PROTOCOL;
+    }
+    server_clock_note(client, pong.clock_ms);
+    return view->corr == 0 ? confirm_take_pong(client, &pong) : session_answer(client, view);
 }
 
 /* An Error without a correlation number ends a channel or the connection. */
@@ -268,8 +281,7 @@ int session_take_frame(struct rg_client *client, const struct frame_view *view)
     case BODY(PING):
         return session_ping(client, view);
     case BODY(PONG):
-        return view->corr == 0 ? confirm_take_pong(client, view->body)
-                               : session_answer(client, view);
+        return session_pong(client, view);
     case BODY(ERROR):
         return session_error(client, view);
     case 0:

@@ -2,6 +2,8 @@
  * frame and reads the answer itself (conn/direct_read.c), which is the fastest way. */
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/large.h"
 #include "common/wire/pb.h"
@@ -342,6 +344,63 @@ int rg_delete(struct rg_client *client, const char *stream, struct rg_bytes key,
     const struct rg_header null = rg_with_null();
     const struct rg_message tombstone = {.key = key, .headers = &null, .header_count = 1};
     return rg_put(client, stream, &tombstone, options, ret_offset);
+}
+
+/* `messages` all have their key. Lock not held. */
+static int append_send(struct rg_client *client, const char *stream, uint64_t if_offset,
+                       const struct rg_message *messages, size_t count,
+                       struct rg_appended *ret_appended)
+{
+    LOCAL_BUF(extra);
+    struct rg_record_result *results = MEM_NEW_ARRAY(count, struct rg_record_result);
+    struct rg_published published = {0};
+    uint64_t began_us = client_now_us();
+    int result = 0;
+    VIEW_WRITE(&extra, publish, WITH_MESSAGE(expect, expect, WITH(key_offset, if_offset)));
+    do {
+        client_lock(client);
+        result = publish_and_wait(client, span_of(stream), messages, count, buf_span(&extra),
+                                  results, &published);
+        client_unlock(client);
+    } while (call_outwaits_scan(client, result, began_us));
+    if (result == ERR_WRONG_OFFSET) {
+        *ret_appended = (struct rg_appended){.offset = published.original_offset};
+    } else if (result == 0) {
+        *ret_appended = (struct rg_appended){.is_duplicate = published.count == 0};
+        for (size_t i = 0; i < count; i++) {
+            ret_appended->offset = max_u64(ret_appended->offset, results[i].offset);
+        }
+    }
+    mem_free(results);
+    return result;
+}
+
+int rg_append(struct rg_client *client, const char *stream, struct rg_bytes key, uint64_t if_offset,
+              const struct rg_message *messages, size_t count, struct rg_appended *ret_appended)
+{
+    int result = messages_check(client, stream, messages, count, "rg_append");
+    result = result == 0 ? client_check_blocking(client, "rg_append") : result;
+    if (result != 0) {
+        return result;
+    }
+    if (key.data == NULL || key.size == 0) {
+        return error_note(ERR_USAGE, "an append needs a key");
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct span own = span_make(messages[i].key.data, messages[i].key.size);
+        if (message_has_null(&messages[i]) ||
+            (own.size != 0 && !span_equal(own, span_make(key.data, key.size)))) {
+            return error_note(ERR_USAGE, "message %zu of the append has another key, or NULL", i);
+        }
+    }
+    struct rg_message *keyed = mem_copy(messages, count * sizeof(*messages));
+    for (size_t i = 0; i < count; i++) {
+        keyed[i].key = key;
+    }
+    result = append_send(client, stream, if_offset != RG_ABSENT ? if_offset : 0, keyed, count,
+                         ret_appended != NULL ? ret_appended : &(struct rg_appended){0});
+    mem_free(keyed);
+    return result;
 }
 
 /* --- in the background --- */

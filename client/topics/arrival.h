@@ -20,6 +20,7 @@ struct arrival {
     struct rg_subscription *subscription; /* set for MESSAGES and EVENT */
     struct slice body;                    /* for MESSAGES: an EsDeliver; for RESULT: an EsMessage */
     size_t count;                         /* for MESSAGES that are pulled: their number */
+    uint64_t origin_us;                   /* for MESSAGES: as in struct triage */
     struct rg_es_event event;
     char *texts; /* the texts of the event */
     struct ask *ask;

@@ -12,16 +12,22 @@
 enum { TOGETHER_MAX = 128 }; /* deliveries to push before the lock is taken again */
 
 /* Push messages from the front of a delivery, until the end or until the subscription is closed.
- * Returns 0 or ERR_PROTOCOL, in both cases with *ret_count. Lock not held. */
-static int subscription_push(struct rg_subscription *self, struct span *messages, size_t *ret_count)
+ * `has_more`: other deliveries wait. Returns 0 or ERR_PROTOCOL, in both cases with *ret_count. Lock
+ * not held. */
+static int subscription_push(struct arrival *arrival, bool has_more, size_t *ret_count)
 {
+    struct rg_subscription *self = arrival->subscription;
+    struct span *messages = &arrival->body.bytes;
     struct es_message message;
     size_t count = 0;
     int result = 0;
+    self->triage.origin_us = arrival->origin_us;
     while (!self->channel.is_leaving &&
            (result = es_next(messages, &es_limits_none, &message)) == 1) {
-        struct rg_es_delivery delivery = delivery_of(&message);
-        self->options.on_message(self->options.ud, self, &delivery);
+        if (triage_admits(self, &message, has_more || messages->size != 0)) {
+            struct rg_es_delivery delivery = delivery_of(&message);
+            self->options.on_message(self->options.ud, self, &delivery);
+        }
         count++;
     }
     *ret_count = count;
@@ -102,7 +108,7 @@ static void together_call_back(struct together *self)
         self->counts[i] = 0;
         if (arrival->kind == ARRIVAL_EVENT) {
             subscription->options.on_event(subscription->options.ud, subscription, &arrival->event);
-        } else if (subscription_push(subscription, &arrival->body.bytes, &self->counts[i]) < 0) {
+        } else if (subscription_push(arrival, i + 1 < self->count, &self->counts[i]) < 0) {
             self->is_malformed = true;
         }
     }

@@ -17,6 +17,7 @@
 #include "client/topics/arrival.h"
 #include "client/topics/publish.h"
 #include "client/topics/replies.h"
+#include "client/topics/triage.h"
 #include "common/wire/client.view.h"
 
 enum {
@@ -209,9 +210,10 @@ static int reply_check(struct rg_client *client, struct rg_bytes reply_to, const
     return 0;
 }
 
-/* Lock held. */
+/* Begin a reply, and return its fields before the message. Lock held. */
 static struct span reply_head(struct rg_client *client, struct rg_bytes to)
 {
+    triage_note_reply(client, span_make(to.data, to.size));
     buf_reset(&client->outbox.scratch);
     return VIEW_WRITE(&client->outbox.scratch, reply, .reply_to = span_make(to.data, to.size));
 }

@@ -2,6 +2,7 @@
  * messages stay valid when the connection is lost: the server does not deliver them again. */
 #include "client/base/to_wire.h"
 #include "client/conn/conn.h"
+#include "client/conn/server_clock.h"
 #include "client/topics/subscription.h"
 
 #include "client/topics/publish.h"
@@ -28,6 +29,7 @@ int subscription_deliver(struct rg_client *client, uint32_t channel, struct span
         return 0; /* the subscription was closed before this arrived */
     }
     struct arrival *arrival = arrival_messages(self);
+    arrival->origin_us = server_clock_origin_us(client, client->conn.received_us);
     if (self->options.on_message != NULL && !self->channel.is_leaving) {
         arrival->body = slice_make(client->conn.inbox.chunk, body);
         list_push_back(&client->subs.arrivals, &arrival->of_arrivals);
@@ -124,6 +126,7 @@ static void subscription_free(struct rg_subscription *self)
     client_lock(self->client);
     subscription_drop_queue(self);
     arrivals_drop(self->client, self);
+    triage_forget(self);
     client_unlock(self->client);
     buf_release(&self->request);
     channel_release(&self->channel);

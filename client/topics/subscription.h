@@ -4,6 +4,7 @@
 
 #include "client/conn/channel.h"
 #include "client/topics/arrival.h"
+#include "client/topics/triage.h"
 #include "common/wire/client.pb-c.h"
 
 struct rg_subscription {
@@ -15,6 +16,7 @@ struct rg_subscription {
     bool has_group;
     /* credit that was granted and not used; only with options.credit_messages */
     uint64_t credit_left;
+    struct triage triage;
 
     /* For pulling: */
     struct list queue; /* struct arrival */

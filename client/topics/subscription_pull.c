@@ -117,9 +117,8 @@ void subscription_drop_queue(struct rg_subscription *self)
 
 /* Open the next delivery, waiting for one. Returns 0, or ERR_AGAIN or ERR_CLOSED, noted for
  * rg_last_error. */
-static int subscription_open_next(struct rg_subscription *self, uint32_t timeout_ms)
+static int subscription_open_next(struct rg_subscription *self, uint64_t until_us)
 {
-    uint64_t until_us = client_now_us() + (uint64_t) timeout_ms * 1000;
     int result = 0;
     if (self->taken != NULL) {
         arrival_free(self->client, self->taken);
@@ -132,6 +131,7 @@ static int subscription_open_next(struct rg_subscription *self, uint32_t timeout
         }
     }
     self->rest = self->taken->body.bytes;
+    self->triage.origin_us = self->taken->origin_us;
     return 0;
 }
 
@@ -149,15 +149,19 @@ int rg_subscription_next(struct rg_subscription *subscription, uint32_t timeout_
     if (subscription->options.on_message != NULL) {
         return error_note(ERR_USAGE, "rg_subscription_next: its messages are pushed");
     }
-    for (;;) {
+    for (uint64_t until_us = 0;;) {
         int result = es_next(&subscription->rest, &es_limits_none, &message);
+        if (result == 1 && !triage_admits(subscription, &message, subscription->rest.size != 0)) {
+            continue;
+        }
         if (result == 1) {
             *ret_delivery = delivery_of(&message);
             return 0;
         }
         INVARIANT(result == 0); /* cannot fail: the message was checked when it arrived */
+        until_us = until_us != 0 ? until_us : client_now_us() + (uint64_t) timeout_ms * 1000;
         client_lock(subscription->client);
-        result = subscription_open_next(subscription, timeout_ms);
+        result = subscription_open_next(subscription, until_us);
         client_unlock(subscription->client);
         if (result < 0) {
             return result;

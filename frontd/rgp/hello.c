@@ -126,7 +126,8 @@ static void hello_answer(struct session *self, const struct frame_view *view, ui
                .expires_us = self->who.expires_us,
                WITH(takes_numbers, to_logd_has_replicas(frontd->logd)),
                .publish_rate = quotas_publish_rate(self), .reached = reached, .takes_filters = true,
-               .takes_tables = true, .takes_jobs = true);
+               .takes_tables = true, .takes_jobs = true, .takes_appends = true,
+               .clock_ms = bus_clock_ms());
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_HELLO_OK, buf_span(&body));
 }
 
@@ -220,7 +221,7 @@ int handle_ping(struct session *self, const struct frame_view *view, struct payl
         return inlet_take(self, view, owner, &flush);
     }
     LOCAL_BUF(body);
-    VIEW_WRITE(&body, pong, .data = ping.data);
+    VIEW_WRITE(&body, pong, .data = ping.data, .clock_ms = bus_clock_ms());
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_PONG, buf_span(&body));
     return 0;
 }

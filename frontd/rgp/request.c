@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
@@ -12,6 +13,7 @@
 
 #include "frontd/session/auth.h"
 #include "frontd/topics/switch/inlet.h"
+#include "frontd/topics/switch/messages.h"
 #include "frontd/topics/responses/reply_to.h"
 #include "frontd/topics/responses/asked.h"
 #include "frontd/topics/switch/switch.h"
@@ -64,25 +66,19 @@ static int request_check(struct session *session, const struct request_view *req
 
 /* --- in the inlet --- */
 
-/* Build a run of one message: the request with its address. Returns NULL if there is no memory. */
+/* Build a run of one message: the request with its address and its deadline. Returns NULL if there
+ * is no memory. */
 static struct payload *request_message(struct frontd *frontd, const struct asked *asked,
                                        struct span raw)
 {
-    uint8_t text[REPLY_TO_SIZE_MAX];
+    uint8_t fields[REPLY_TO_FIELD_SIZE_MAX + 1 + PB_VARINT_SIZE_MAX];
     struct reply_to address = responses_address(frontd->responses, asked->number, asked->secret);
-    struct span reply_to = span_make(text, reply_to_write(&address, text));
-    size_t size = raw.size + 2 + reply_to.size;
-    struct payload *payload = payload_new(1 + pb_varint_size(size) + size);
-    if (payload == NULL) {
-        return NULL;
-    }
-    uint8_t *at =
-        pb_put_varint(pb_put_tag(payload_data(payload), ES_DELIVER__MESSAGES, PB_BYTES), size);
-    span_copy(at, raw);
-    at = pb_put_tag(at + raw.size, ES_MESSAGE__REPLY_TO, PB_BYTES);
-    at = pb_put_varint(at, reply_to.size);
-    memcpy(at, reply_to.data, reply_to.size);
-    return payload;
+    uint8_t *length = pb_put_tag(fields, ES_MESSAGE__REPLY_TO, PB_BYTES);
+    *length = (uint8_t) reply_to_write(&address, length + 1);
+    uint8_t *end = pb_put_varint(
+        pb_put_tag(length + 1 + *length, ES_MESSAGE__TIMEOUT_MS, PB_VARINT), asked->timeout_ms);
+    uint64_t left_ms = asked->due_ms - min_u64(asked->due_ms, loop_now_ms(frontd->loop));
+    return messages_with_deadline(raw, span_make(fields, (size_t) (end - fields)), left_ms);
 }
 
 /* Send the request. It may end at once if no subscriber can take it. */

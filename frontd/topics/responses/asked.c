@@ -262,6 +262,7 @@ struct asked *asked_open(struct asked_set *self, struct session *session,
     asked->corr = view->corr;
     asked->channel = view->channel;
     asked->max_replies = request->max_replies != 0 ? request->max_replies : 1;
+    asked->timeout_ms = timeout_ms;
     asked->due_ms = loop_now_ms(frontd->loop) + timeout_ms;
     loop_timer_start(frontd->loop, &asked->timer, timeout_ms);
     (void) hash64_put(self->by_number, asked->number, asked); /* the key was not in the table */

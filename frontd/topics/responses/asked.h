@@ -51,6 +51,7 @@ struct asked {
     uint32_t channel;
     uint32_t max_replies;
     uint32_t replies;
+    uint64_t timeout_ms;
     uint64_t due_ms;
     struct wheel_timer timer;
     /* For sending it again; both are NULL if too much is kept. */

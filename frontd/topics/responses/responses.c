@@ -269,8 +269,10 @@ static void take_returned(struct responses *self, uint64_t request, struct span 
                       &exchange) != 0) {
         return;
     }
+    struct payload *message = messages_with_deadline(messages_raw(returned.message),
+                                                     (struct span){0}, asked->due_ms - now_ms);
     struct run run = {
-        .messages = returned.message,
+        .messages = message != NULL ? payload_span(message) : (struct span){0},
         .count = 1,
         .request = request,
         .origin = ROUTE_LOCAL,
@@ -279,9 +281,10 @@ static void take_returned(struct responses *self, uint64_t request, struct span 
         .is_barred = returned.detours >= REROUTE_DETOURS_MAX, /* no other comes back so often */
     };
     reroute_add(frontd, returned.member, exchange, returned.group);
-    if (reroute_take(frontd, returned.member, &run, false)) {
+    if (message != NULL && reroute_take(frontd, returned.member, &run, false)) {
         asked_returned(asked);
     }
+    payload_unref(&message);
     exchanges_unref(frontd->exchanges, &exchange);
 }
 

@@ -1,7 +1,9 @@
 /* messages: see the header. Must never get unchecked bytes: use messages_are_sound first. */
 #include "frontd/topics/switch/messages.h"
 
+#include "common/base/bytes.h"
 #include "common/base/invariant.h"
+#include "common/bus/bus.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -60,12 +62,18 @@ size_t messages_prefix_at_least(struct span run, uint32_t count_min, uint64_t by
     return (size_t) (at - run.data);
 }
 
+struct span messages_raw(struct span run)
+{
+    struct pb_field field;
+    INVARIANT(pb_next(&run, &field) == 1);
+    return field.bytes;
+}
+
 /* Field `number` of the first message. */
 static struct span message_part(struct span run, uint32_t number)
 {
     struct pb_field field;
-    INVARIANT(pb_next(&run, &field) == 1);
-    struct span message = field.bytes;
+    struct span message = messages_raw(run);
     while (pb_next(&message, &field) == 1) {
         if (field.number == number && field.type == PB_BYTES) {
             return field.bytes;
@@ -82,6 +90,23 @@ struct span messages_topic(struct span run)
 struct span messages_key(struct span run)
 {
     return message_part(run, ES_MESSAGE__KEY);
+}
+
+struct payload *messages_with_deadline(struct span raw, struct span fields, uint64_t left_ms)
+{
+    size_t size = raw.size + fields.size + 1 + sizeof(uint64_t);
+    struct payload *run = payload_new(1 + pb_varint_size(size) + size);
+    if (run == NULL) {
+        return NULL;
+    }
+    uint8_t *at =
+        pb_put_varint(pb_put_tag(payload_data(run), ES_DELIVER__MESSAGES, PB_BYTES), size);
+    span_copy(at, raw);
+    span_copy(at + raw.size, fields);
+    /* If `raw` has the deadline of another frontd, the later field counts. */
+    at = pb_put_tag(at + raw.size + fields.size, ES_MESSAGE__DUE_MS, PB_FIXED64);
+    bytes_put_u64(at, bus_clock_ms() + left_ms);
+    return run;
 }
 
 bool messages_are_sound(struct span run, uint32_t count)

@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/payload.h"
 #include "common/base/span.h"
 
 /* Size of the longest prefix of whole messages with at most `count_max` messages and `bytes_max`
@@ -22,9 +23,15 @@ static inline struct span messages_first(struct span run, size_t bytes)
     return span_make(run.data, bytes);
 }
 
+/* The EsMessage of the first message. */
+struct span messages_raw(struct span run);
 /* Topic and key of the first message; empty if absent. */
 struct span messages_topic(struct span run);
 struct span messages_key(struct span run);
+
+/* Make a run of one request: the EsMessage `raw`, further `fields`, and its deadline, which is
+ * `left_ms` from now by this frontd's clock. Returns NULL if there is no memory. */
+struct payload *messages_with_deadline(struct span raw, struct span fields, uint64_t left_ms);
 
 /* Check bytes from another process: are they exactly `count` (> 0) valid messages? */
 bool messages_are_sound(struct span run, uint32_t count);

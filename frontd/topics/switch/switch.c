@@ -281,6 +281,31 @@ static uint32_t forward_plain(struct frontd *frontd, const struct es_block_view 
     return receivers;
 }
 
+static uint32_t forward_run(struct frontd *frontd, const struct es_block_view *block,
+                            struct run *run)
+{
+    uint32_t receivers = block->is_group ? forward_group(frontd, es_block_id(block, 0), run)
+                                         : forward_plain(frontd, block, run);
+    run_release(run);
+    return receivers;
+}
+
+/* Clients know only the clock of their own frontd, so the request needs its deadline anew. */
+static uint32_t forward_request(struct frontd *frontd, const struct es_block_view *block,
+                                struct run *run)
+{
+    struct payload *own =
+        messages_with_deadline(messages_raw(run->messages), (struct span){0}, block->timeout_ms);
+    if (own == NULL) {
+        return 0;
+    }
+    run->owner = own;
+    run->messages = payload_span(own);
+    uint32_t receivers = forward_run(frontd, block, run);
+    payload_unref(&own);
+    return receivers;
+}
+
 void switch_on_forward(struct frontd *frontd, unsigned from, const struct bus_message *message)
 {
     struct span rest = message->body.bytes;
@@ -299,9 +324,8 @@ void switch_on_forward(struct frontd *frontd, unsigned from, const struct bus_me
                 .timeout_ms = block.timeout_ms,
                 .detours = block.detours,
             };
-            receivers = block.is_group ? forward_group(frontd, es_block_id(&block, 0), &run)
-                                       : forward_plain(frontd, &block, &run);
-            run_release(&run);
+            receivers = is_request ? forward_request(frontd, &block, &run)
+                                   : forward_run(frontd, &block, &run);
         }
         /* Report every expected receiver that did not get the request. */
         uint32_t expected = block.is_group ? 1 : block.ids.count;
