@@ -166,6 +166,9 @@ static bool is_made_again(const struct lost_stream *source, const struct txn_out
 {
     const struct backup *backup = &source->backup;
     uint64_t first = output->first;
+    if (output->has_rest) {
+        return true; /* the inputs of an append that waits are not acknowledged */
+    }
     for (size_t i = 0; i < backup->group_count; i++) {
         if (backup->groups[i].id == output->group_id) {
             return first > backup->groups[i].position && first >= backup->first_offset &&

@@ -2,6 +2,8 @@
 #include "common/wire/txn.h"
 
 #include "common/base/err.h"
+#include "common/base/key_filter.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 #include "common/wire/hot.h"
 
@@ -9,6 +11,27 @@ static int refuse(int error, const char *problem, const char **ret_problem)
 {
     *ret_problem = problem;
     return error;
+}
+
+/* Note that the next output is an append. A malformed record is left to the check of the batch. */
+static int read_append(struct txn *self, struct span batch, const char **ret_problem)
+{
+    struct span first = {0};
+    struct span key;
+    if (self->append != 0) {
+        return refuse(ERR_BAD_REQUEST, "outputs: only one may have a condition", ret_problem);
+    }
+    while (batch_next_key(&batch, &key) == 1) {
+        first = first.size != 0 ? first : key;
+        if (key.size == 0 || key.size > KEY_READ_SIZE_MAX || !span_equal(key, first)) {
+            return refuse(ERR_BAD_REQUEST,
+                          "all records of an append need the same key, of at "
+                          "most 4,096 bytes",
+                          ret_problem);
+        }
+    }
+    self->append = self->output_count + 1;
+    return 0;
 }
 
 /* `names` has the streams of the latest outputs. Only frontd makes more, each for another
@@ -28,6 +51,10 @@ static int read_output(struct txn *self, struct span bytes, struct span names[TX
         if (span_equal(names[i], output.stream)) {
             return refuse(ERR_BAD_REQUEST, "outputs: only one for each stream", ret_problem);
         }
+    }
+    error = output.has_key_offset ? read_append(self, output.batch, ret_problem) : 0;
+    if (error != 0) {
+        return error;
     }
     names[self->output_count++ % TXN_OUTPUTS_MAX] = output.stream;
     self->batch_bytes += output.batch.size;

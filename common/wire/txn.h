@@ -18,6 +18,7 @@ struct txn {
     struct view_list receipts;
     uint64_t batch_bytes; /* of all outputs */
     uint32_t output_count;
+    uint32_t append; /* 1 + the number of the output that has a key_offset; 0: none has */
     struct view_list outputs;
 };
 

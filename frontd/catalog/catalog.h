@@ -108,6 +108,9 @@ static inline bool catalog_has_old_level(const struct catalog *self)
 #define OLD_LEVEL_REFUSAL                                                                          \
     "old_level: the data is below level 6. Run `adminctl cluster upgrade`, or upgrade a "          \
     "majority of the nodes"
+/* Follows the name of a feature that is refused below level 7. */
+#define NEEDS_UPGRADE                                                                              \
+    "needs level 7. When all nodes have this version, run `adminctl cluster upgrade`"
 
 const struct rosters *catalog_rosters(const struct catalog *self);
 

@@ -393,9 +393,7 @@ static int check_account(struct session *self, const struct frame_view *view,
         return frame_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
     }
     if (!catalog_has_level(catalog, CLUSTER_LEVEL_SEVEN)) {
-        return frame_refuse(self, view, ERR_UNSUPPORTED,
-                            BINDING_OF_LEVEL_7 " needs level 7. When all nodes have this "
-                                               "version, run `adminctl cluster upgrade`");
+        return frame_refuse(self, view, ERR_UNSUPPORTED, BINDING_OF_LEVEL_7 " " NEEDS_UPGRADE);
     }
     return 0;
 }

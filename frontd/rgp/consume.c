@@ -225,6 +225,9 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
     if (check_consume(self, view, consume) != 0 || check_spec(self, view, consume) != 0) {
         return FRAME_ANSWERED;
     }
+    if (consume->rewinds && !catalog_has_level(frontd->catalog, CLUSTER_LEVEL_SEVEN)) {
+        return frame_refuse(self, view, ERR_UNSUPPORTED, "a saved position " NEEDS_UPGRADE);
+    }
     int result = session_find_stream(self, view, span_of_field(consume->stream),
                                      span_make(consume->stream_id.data, consume->stream_id.len),
                                      ERR_NOT_FOUND, &stream);

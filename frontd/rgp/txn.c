@@ -52,6 +52,12 @@ static int check_target(struct session *self, const struct frame_view *view,
     if (spec.frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES || spec.copy_of.size != 0) {
         return frame_refuse(self, view, ERR_READ_ONLY, "the stream is frozen, or a mirror's copy");
     }
+    if (output->has_key_offset && spec.timers_of.size != 0) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "a timer cannot have a condition");
+    }
+    if (output->has_key_offset && !catalog_has_level(self->frontd->catalog, CLUSTER_LEVEL_SEVEN)) {
+        return frame_refuse(self, view, ERR_UNSUPPORTED, "an append in a commit " NEEDS_UPGRADE);
+    }
     struct span rest = output->batch;
     for (struct batch_record record; !spec.table && batch_next(&rest, &record) == 1;) {
         if (record.replaces || record.has_ttl_ms) {

@@ -262,6 +262,7 @@ static void attach_encode(struct buf *out, struct channel *channel,
         .passive = consume->passive || channel->is_leaving,
         .sole = consume->sole,
         .takes_lease = consume->takes_lease,
+        .rewinds = consume->rewinds && channel->corr != 0 && !consume->has_comeback,
     };
     log_attach_view_write(out, &attach);
 }

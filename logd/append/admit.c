@@ -535,7 +535,10 @@ int publish_admit(struct append *self, struct publish *publish, struct screening
         refusal->detail = "the batch does not belong to the producer's open transaction";
         return error;
     }
-    error = expect_is_by_key(&publish->expect) ? check_conditions(publish, refusal) : 0;
+    /* As in a publish, the condition of an output does not apply if all records are duplicates. */
+    error = expect_is_by_key(&publish->expect) && screening->count != 0
+                ? check_conditions(publish, refusal)
+                : 0;
     error = error == 0 && publish->expect_bytes.size != 0 ? check_further(publish, refusal) : error;
     if (error == 0 && (stream->spec.table || has_limits(stream)) && heeds_limits(publish)) {
         error = check_limits(publish, screening->batch.bytes, refusal);

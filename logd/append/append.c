@@ -298,19 +298,43 @@ static bool publish_is_known(struct append *self, struct publish *publish,
     return false;
 }
 
-/* Has the stream some of these outputs, applied or in flight? Leaders of the source may join them
- * differently, so a batch can begin with old ones and end with new ones. */
-static bool has_outputs(const struct publish *publish)
+/* The last index of this sender that is applied or in flight. */
+static uint64_t proposed_index(const struct stream *stream, const struct uuid *sender)
 {
-    const struct uuid *sender = &publish->forwarded.sender;
-    uint64_t received = received_index(&publish->stream->received, sender);
-    LIST_EACH (struct publish, each, &publish->stream->publishes, link) {
+    uint64_t received = received_index(&stream->received, sender);
+    LIST_EACH (struct publish, each, &stream->publishes, link) {
         const struct forwarded *proposed = &each->forwarded;
         if (proposed->index > received && uuid_equal(&proposed->sender, sender)) {
             received = proposed->index;
         }
     }
-    return received >= publish->forwarded_first;
+    return received;
+}
+
+/* Has the stream some of these outputs, or refused them? Leaders of the source may join outputs
+ * differently, so a batch can begin with old ones and end with new ones. */
+static bool has_outputs(const struct publish *publish)
+{
+    struct uuid refuser = received_refuser(&publish->forwarded.sender);
+    return proposed_index(publish->stream, &publish->forwarded.sender) >=
+               publish->forwarded_first ||
+           (expect_is_by_key(&publish->expect) &&
+            proposed_index(publish->stream, &refuser) >= publish->forwarded_first);
+}
+
+/* Log that the condition of a transaction's output does not hold. */
+static enum publish_step publish_log_refusal(struct append *self, struct publish *publish,
+                                             uint64_t ts_us)
+{
+    struct uuid sender = publish->forwarded.sender;
+    struct screening nothing = {.ts_us = ts_us, .batch = {.bytes = span_of("")}};
+    publish->forwarded.sender = received_refuser(&sender);
+    publish->growth = (struct growth){0};
+    enum publish_step step = publish_commit(self, publish, &nothing);
+    if (step != PUBLISH_GONE) {
+        publish->forwarded.sender = sender; /* the next try checks the condition again */
+    }
+    return step;
 }
 
 /* Must an admitted publish be stored? Only the answer to a Timers frame can say that its timers are
@@ -339,6 +363,12 @@ static enum publish_step publish_store(struct append *self, struct publish *publ
     }
     if (refusal.error == ERR_AGAIN) {
         return PUBLISH_HELD;
+    }
+    /* If the key cannot be looked up, the later outputs must not wait for a repair. */
+    if (publish->forwarded.index != 0 && expect_is_by_key(&publish->expect) &&
+        (refusal.error == ERR_WRONG_OFFSET || refusal.error == ERR_CORRUPT ||
+         refusal.error == ERR_QUOTA)) {
+        return publish_log_refusal(self, publish, screening->ts_us);
     }
     if (refusal.error == ERR_WRONG_OFFSET && !refusal.has_key_offset) {
         publish_refuse_offset(self, publish);
@@ -696,14 +726,18 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     append_submit(self, publish);
 }
 
-void append_outputs(struct append *self, struct stream *stream, const struct forwarded *forwarded,
-                    uint64_t first, bool heeds_limits, const struct slice *batch,
-                    append_own_fn *done, void *ud)
+void append_outputs(struct append *self, struct stream *stream, const struct forward_view *forward,
+                    const struct slice *batch, append_own_fn *done, void *ud)
 {
     struct publish *publish = publish_new(self);
-    publish->forwarded = *forwarded;
-    publish->forwarded_first = first;
-    publish->heeds_limits = heeds_limits;
+    publish->forwarded.index = forward->last;
+    (void) uuid_from_bytes(forward->sender, &publish->forwarded.sender); /* append_own has none */
+    publish->forwarded_first = forward->first;
+    publish->heeds_limits = forward->heeds_limits;
+    if (forward->has_key_offset) {
+        publish->expect = (struct expect_view){.what_case = EXPECT__KEY_OFFSET,
+                                               .key_offset = forward->key_offset};
+    }
     publish->is_move = true; /* outputs and dead letters */
     publish->stream = stream;
     publish->own = done;
@@ -722,7 +756,7 @@ void append_outputs(struct append *self, struct stream *stream, const struct for
 void append_own(struct append *self, struct stream *stream, const struct slice *batch,
                 append_own_fn *done, void *ud)
 {
-    append_outputs(self, stream, &(struct forwarded){0}, 0, false, batch, done, ud);
+    append_outputs(self, stream, &(struct forward_view){0}, batch, done, ud);
 }
 
 bool append_applied(struct stream *stream, const struct journal_entry *entry)

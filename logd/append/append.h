@@ -5,6 +5,7 @@
 
 #include "common/base/payload.h"
 #include "common/bus/bus.h"
+#include "common/wire/log.view.h"
 #include "common/store/journal.h"
 
 struct append;
@@ -37,14 +38,13 @@ typedef void append_own_fn(void *ud, int error, const uint64_t *offsets, uint32_
 void append_own(struct append *self, struct stream *stream, const struct slice *batch,
                 append_own_fn *done, void *ud);
 
-/* Like append_own, for the outputs of the sender's transactions from `first` to forwarded->index.
- * They are stored, in one entry with that index, only if the stream has none of them yet. `done`
- * gets no offsets: stream->received says what is stored. A record without an ID is accepted. A
- * fence refuses them. So does a stream that is already full, with `heeds_limits` or if it is a
- * table of timers. */
-void append_outputs(struct append *self, struct stream *stream, const struct forwarded *forwarded,
-                    uint64_t first, bool heeds_limits, const struct slice *batch,
-                    append_own_fn *done, void *ud);
+/* Like append_own, for the outputs of a sender's transactions. They are stored, in one entry with
+ * the index forward->last, only if the stream has none of them yet. `done` gets no offsets:
+ * stream->received says what is stored, or refused by forward->key_offset. A record without an ID
+ * is accepted. A fence refuses them. So does a stream that is already full, with `heeds_limits` or
+ * if it is a table of timers. */
+void append_outputs(struct append *self, struct stream *stream, const struct forward_view *forward,
+                    const struct slice *batch, append_own_fn *done, void *ud);
 
 /* The number of publishes not answered yet. */
 uint64_t append_open_count(const struct append *self);

@@ -200,6 +200,18 @@ void groups_attach_applied(struct groups *self, uint64_t group_id, struct hosted
     }
 }
 
+void groups_attach_acks_applied(struct groups *self, uint64_t index)
+{
+    LIST_EACH (struct attach, attach, &self->attaches, node) {
+        if (attach->ask.rewinds && attach->index <= index) {
+            uint64_t group_id = attach->ask.group_id;
+            groups_attach_applied(self, group_id, groups_find(self, group_id), index);
+            groups_attach_acks_applied(self, index); /* that may have ended other requests */
+            return;
+        }
+    }
+}
+
 /* --- creating and configuring groups --- */
 
 /* Find a request that waits for the same group with the same configuration, so that one entry
@@ -368,6 +380,35 @@ int groups_open(struct groups *self, const struct bus_message *message, const st
     return error;
 }
 
+/* Move the group to the position that the consumer has saved (Consume.rewinds). The consumer may
+ * join only when the entry *ret_index is applied, because it names its position only once. */
+static int attach_rewind(struct groups *self, const struct wish *wish, struct hosted *hosted,
+                         uint64_t *ret_index)
+{
+    uint64_t floor;
+    if (hosted == NULL) { /* if another request creates the group, this start would be ignored */
+        return groups_is_opening(self, wish->ask.group_id) ? ERR_OVERLOADED : 0;
+    }
+    int error = groups_start_floor(self, &wish->start, wish->ask.on_gap, &floor);
+    if (error != 0) {
+        return error;
+    }
+    groups_tick(self, hosted);
+    struct group_numbers numbers = group_numbers(hosted->group);
+    bool is_alone = group_member_next(hosted->group, NULL) == NULL;
+    if (numbers.floor > floor || (is_alone && (numbers.floor < floor || numbers.holes != 0))) {
+        error = groups_seek(self, hosted, floor);
+        groups_end_members(self, hosted);
+        groups_touched(self, hosted);
+    }
+    if (error != 0 || hosted->is_in_memory) {
+        return error;
+    }
+    error = group_has_changes(hosted->group) ? groups_propose_changes(self) : 0;
+    *ret_index = self->acks_proposed > self->acks_applied ? self->acks_proposed : 0;
+    return error == ERR_AGAIN ? ERR_OVERLOADED : error;
+}
+
 /* frontd asks again if an answer comes late. It has dropped what the earlier member was sent. */
 static void attach_remove_earlier(const struct request *request, uint64_t token)
 {
@@ -416,6 +457,10 @@ void groups_handle_attach(const struct request *request)
         is_newer = false;
         error = memory_groups_open(self, &wish, &hosted, &created);
     }
+    if (error == 0 && ask->rewinds && !created) {
+        error = attach_rewind(self, &wish, hosted, &index);
+        is_newer &= error == 0;
+    }
     if (is_newer && hosted != NULL && groups_changes_queue_filter(self, hosted, ask->spec)) {
         (void) groups_configure(self, ask->group_id, ask->group, ask->spec, ask->revision);
         is_newer = false;
@@ -434,7 +479,7 @@ void groups_handle_attach(const struct request *request)
     struct attach *attach = attach_new(self, request->message, &wish, index);
     attach->link = request->link;
     attach->created = created || request->is_repeat;
-    if (!is_newer) {
+    if (index == 0) {
         attach_join(self, attach, hosted);
         attach_destroy(self, &attach);
     }

@@ -166,6 +166,8 @@ struct txn_listeners {
     uint64_t (*turn)(struct groups *groups, uint64_t now_ms);
     void (*joined)(struct groups *groups, struct hosted *hosted);
     void (*part_settled)(struct groups *groups, uint64_t index, bool is_stored);
+    /* Does an append of this group wait for its target's verdict? */
+    bool (*has_undecided)(struct groups *groups, uint64_t group_id);
     bool (*are_settled)(const struct groups *groups); /* is none about to be answered? */
     void (*link_down)(struct groups *groups, const struct bus_link *link);
     /* This replica leads no more, or the stream ends: answer everything. */
@@ -176,11 +178,12 @@ struct txn_listeners {
 /* The state of logd/txn. In the leader's memory only. */
 struct txns {
     const struct txn_listeners *listeners;
-    struct list waiting;     /* for room in the log, oldest first */
-    struct list open;        /* proposed and not answered; oldest first */
-    struct hash64 *by_index; /* the open ones; NULL: there was none yet */
-    uint64_t log_at_ms;      /* when to log the answers of targets; 0: there are none */
-    bool holds_groups;       /* some get no messages, because their outputs wait */
+    struct list waiting;      /* for room in the log, oldest first */
+    struct list open;         /* proposed and not answered; oldest first */
+    struct hash64 *by_index;  /* the open ones; NULL: there was none yet */
+    struct hash64 *undecided; /* see txn/appends.c; NULL: not read from the outbox yet */
+    uint64_t log_at_ms;       /* when to log the answers of targets; 0: there are none */
+    bool holds_groups;        /* some get no messages, because their outputs wait */
 };
 
 struct groups {
@@ -372,6 +375,18 @@ bool groups_is_settled(const struct groups *self, const struct hosted *hosted, u
 uint64_t groups_key_seed(const struct groups *self, const struct group_state *state);
 /* Cancel the members that are stale, and those that cannot read the group's deliveries. */
 void groups_end_members(struct groups *self, struct hosted *hosted);
+/* In flush.c. Call these before and after an entry is proposed that has the acknowledgements of a
+ * transaction (group/txn.h). The first returns 0 or an error of groups_propose_changes. */
+int groups_before_txn(struct groups *self, struct hosted *hosted);
+void groups_after_txn(struct groups *self, struct hosted *hosted, uint64_t index);
+/* In lease.c: end the group's leases that hold nothing. */
+void leases_end_empty(struct groups *self, struct hosted *hosted);
+/* In control.c: does an append of this group wait for its target's verdict (txn/appends.h)? */
+bool groups_has_undecided(struct groups *self, const struct hosted *hosted);
+/* In control.c: set the group's position. Returns 0, or ERR_OVERLOADED if that must wait. */
+int groups_seek(struct groups *self, struct hosted *hosted, uint64_t floor);
+/* In attach.c: an entry with acknowledgements was applied. */
+void groups_attach_acks_applied(struct groups *self, uint64_t index);
 /* Append a keyed group's fields of GroupInfo to self->meta. */
 void groups_append_keys(struct groups *self, struct hosted *hosted, uint64_t keys_behind);
 

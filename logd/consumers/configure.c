@@ -90,7 +90,7 @@ static int left_out_reopen(struct groups *self, struct hosted *hosted, struct wa
     if (!stream_leads(self->stream)) {
         return ERR_NOT_LEADER;
     }
-    if (hosted->configs != 0 ||
+    if (hosted->configs != 0 || groups_has_undecided(self, hosted) ||
         !groups_find_left_out(self, hosted, filter, &wanted->searched, wanted->left_out)) {
         return ERR_AGAIN;
     }

@@ -58,6 +58,22 @@ bool groups_pause(struct groups *self, struct hosted *hosted, uint32_t how)
     return true;
 }
 
+bool groups_has_undecided(struct groups *self, const struct hosted *hosted)
+{
+    return self->txns.listeners->has_undecided(self, group_replicated(hosted->group)->id);
+}
+
+int groups_seek(struct groups *self, struct hosted *hosted, uint64_t floor)
+{
+    if (groups_has_undecided(self, hosted)) {
+        return ERR_OVERLOADED;
+    }
+    group_seek(hosted->group, floor);
+    hosted->delivered_us = hosted->acked_us = hosted->acked_total = 0;
+    aways_tell_seek(self, hosted);
+    return 0;
+}
+
 static int control_seek(struct groups *self, struct hosted *hosted, const struct control *control)
 {
     uint64_t floor;
@@ -66,11 +82,11 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
         return error;
     }
     struct range bypassed = bypassed_after_move(self, hosted, &control->ask, floor);
-    group_seek(hosted->group, floor);
-    group_bypass(hosted->group, bypassed);
-    hosted->delivered_us = hosted->acked_us = hosted->acked_total = 0;
-    aways_tell_seek(self, hosted);
-    return 0;
+    error = groups_seek(self, hosted, floor);
+    if (error == 0) {
+        group_bypass(hosted->group, bypassed);
+    }
+    return error;
 }
 
 /* A note may give its reader another position than the floor, so a seek must not leave it. */
@@ -131,10 +147,13 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
 /* Returns 0 if the group takes a SET_FLOOR now. */
 static int floor_problem(const struct hosted *hosted)
 {
-    return inactive_is_expiring(hosted->groups, group_replicated(hosted->group)->id)
-               ? ERR_OVERLOADED
-           : group_member_count(hosted->group) != 0 ? ERR_FENCED
-                                                    : 0;
+    if (inactive_is_expiring(hosted->groups, group_replicated(hosted->group)->id)) {
+        return ERR_OVERLOADED;
+    }
+    if (group_member_count(hosted->group) != 0) {
+        return ERR_FENCED;
+    }
+    return groups_has_undecided(hosted->groups, hosted) ? ERR_OVERLOADED : 0;
 }
 
 static int control_set_floor(struct groups *self, struct hosted *hosted,
@@ -430,6 +449,9 @@ int groups_commit_position(struct groups *self, struct span position, uint64_t *
     if (hosted == NULL) {
         int error = groups_propose_new(self, &wish, ret_index);
         return error != 0 ? error : ERR_AGAIN;
+    }
+    if (groups_has_undecided(self, hosted)) {
+        return ERR_AGAIN;
     }
     groups_tick(self, hosted);
     uint64_t rank = log_group_control_view(position).rank;

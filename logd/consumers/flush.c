@@ -3,6 +3,7 @@
  * are answered when this entry is applied. */
 
 #include "logd/consumers/body.h"
+#include "logd/group/txn.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/keep.h"
@@ -357,4 +358,20 @@ uint64_t groups_flush(struct groups *self, uint64_t now_ms)
     }
     again = again < expiry_ms ? again : expiry_ms;
     return min_u64(again, agenda_next_ms(&self->agenda));
+}
+
+int groups_before_txn(struct groups *self, struct hosted *hosted)
+{
+    groups_propose_soon(self, hosted);
+    return group_has_changes(hosted->group) ? groups_propose_changes(self) : 0;
+}
+
+void groups_after_txn(struct groups *self, struct hosted *hosted, uint64_t index)
+{
+    group_txn_proposed(hosted->group);
+    self->acks_proposed = index;
+    (*self->count->txns)++;
+    group_check_distance(hosted->group);
+    groups_dead_check(self, hosted);
+    groups_touched(self, hosted);
 }

@@ -18,6 +18,7 @@ struct flight {
     uint16_t type;
     struct stream *here;
     struct uuid sender;
+    uint64_t append; /* the index of the output, if it has a condition */
     uint64_t ticket; /* another node has asked, or else: */
     forward_done_fn *done;
     void *ud;
@@ -118,12 +119,21 @@ static uint64_t uploaded_end(const struct stream *stream)
                : max_u64(stream->shipped.end, stream->ship.recent_end);
 }
 
+static bool is_refused(const struct flight *self)
+{
+    const struct received *received = &self->here->received;
+    struct uuid refuser = received_refuser(&self->sender);
+    return received_index(received, &self->sender) < self->append &&
+           received_index(received, &refuser) >= self->append;
+}
+
 static void on_stored(void *ud, int error, const uint64_t *offsets, uint32_t count)
 {
     struct flight *self = ud;
     const struct stream *stream = self->here;
     LOCAL_BUF(meta);
     struct slice body = {0};
+    error = error == 0 && is_refused(self) ? ERR_WRONG_OFFSET : error;
     if (error == 0 && self->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) {
         VIEW_WRITE(&meta, forward_ok,
                    WITH(received, received_index(&stream->received, &self->sender)),
@@ -171,7 +181,6 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
 {
     struct forward_view forward = forward_view(meta);
     struct logd *logd = self->owner->logd;
-    struct forwarded forwarded = {.index = forward.last};
     int error = stream == NULL ? ERR_NOT_FOUND : 0;
     self->here = stream;
     loop_timer_start(logd->loop, &self->timer, PATIENCE_MS);
@@ -191,7 +200,7 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
         on_stored(self, 0, NULL, 0);
         return;
     }
-    if (error == 0 && (forward.first == 0 || forward.first > forwarded.index ||
+    if (error == 0 && (forward.first == 0 || forward.first > forward.last ||
                        uuid_from_bytes(forward.sender, &self->sender) != 0)) {
         error = ERR_BAD_REQUEST;
     }
@@ -199,9 +208,8 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
         on_stored(self, error, NULL, 0);
         return;
     }
-    forwarded.sender = self->sender;
-    append_outputs(logd->append, stream, &forwarded, forward.first, forward.heeds_limits, batch,
-                   on_stored, self);
+    self->append = forward.has_key_offset ? forward.last : 0;
+    append_outputs(logd->append, stream, &forward, batch, on_stored, self);
 }
 
 void forward_send(struct forwarder *self, struct forward_target target,

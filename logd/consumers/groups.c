@@ -462,6 +462,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
     self->acks_applied = index;
     (void) finished_remove(self); /* so a full queue has room when the answers arrive */
     groups_sync_applied(self, index);
+    groups_attach_acks_applied(self, index);
     self->txns.listeners->part_settled(self, index, true);
     return 0;
 }

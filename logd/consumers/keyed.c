@@ -133,11 +133,11 @@ void groups_end_members(struct groups *self, struct hosted *hosted)
 {
     bool has_gaps = group_replicated(hosted->group)->limits.has_gaps;
     struct group_member *next;
-    for (struct group_member *share = group_member_next(hosted->group, NULL);
-         has_gaps && share != NULL; share = next) {
+    for (struct group_member *share = group_member_next(hosted->group, NULL); share != NULL;
+         share = next) {
         struct member *member = member_of(share);
         next = group_member_next(hosted->group, share);
-        if (member->link != NULL && (share->is_stale || !member->takes_skips)) {
+        if (member->link != NULL && (share->is_stale || (has_gaps && !member->takes_skips))) {
             member_cancel(member, share->is_stale ? ERR_STALE_DELIVERY : ERR_UNSUPPORTED);
         }
     }

@@ -306,3 +306,16 @@ void groups_handle_settle(const struct request *request)
         settle_answer(self, groups_find(self, ask->group_id), settle, message);
     }
 }
+
+void leases_end_empty(struct groups *self, struct hosted *hosted)
+{
+    struct group_member *next;
+    for (struct group_member *share = group_member_next(hosted->group, NULL);
+         self->leases != NULL && share != NULL; share = next) {
+        struct member *member = member_of(share);
+        next = group_member_next(hosted->group, share);
+        if (member->lease != 0 && ranges_count(share->held) == 0) {
+            member_destroy(&member, false);
+        }
+    }
+}

@@ -28,7 +28,7 @@ void group_take_all(struct group *self, uint64_t last)
 {
     MEMBER_EACH (self, member) {
         if (ranges_count(member->held) > 0) {
-            member->is_stale = self->keys != NULL;
+            member->is_stale |= self->keys != NULL;
             self->held -= group_dues_clear_range(&member->deadlines, member->held, 0, last);
             removed_let_go(self, member, 0, last);
         }
@@ -47,7 +47,13 @@ void group_members_changed(struct group *self)
 void group_seek(struct group *self, uint64_t floor)
 {
     group_start(self);
+    /* Acknowledgements on their way must not count for the next delivery of their messages. */
+    MEMBER_EACH (self, member) {
+        member->is_stale |=
+            member->tells_busy && !self->exclusive.is_on && ranges_count(member->held) > 0;
+    }
     group_take_all(self, UINT64_MAX);
+    exclusive_renew_epoch(self);
     ranges_clear(self->acked);
     ranges_clear(self->ready);
     ranges_clear(self->delayed);

@@ -141,6 +141,23 @@ static bool is_before(const struct group *self, const struct group_standing *one
     return one->rank < other->rank;
 }
 
+/* The chosen member becomes active when its new epoch is committed. */
+static void epoch_begin(struct group *self)
+{
+    struct group_exclusive *exclusive = &self->exclusive;
+    exclusive->epoch = max_u64(exclusive->epoch, self->state.epoch.epoch) + 1;
+    exclusive->is_active = false;
+    exclusive->is_to_propose = true;
+    exclusive->chosen->standing.epoch = exclusive->epoch;
+}
+
+void exclusive_renew_epoch(struct group *self)
+{
+    if (self->exclusive.chosen != NULL) {
+        epoch_begin(self);
+    }
+}
+
 bool group_choose_active(struct group *self)
 {
     struct group_exclusive *exclusive = &self->exclusive;
@@ -158,9 +175,7 @@ bool group_choose_active(struct group *self)
         return false;
     }
     exclusive->chosen = best;
-    exclusive->epoch = max_u64(exclusive->epoch, self->state.epoch.epoch) + 1;
-    exclusive->is_to_propose = true;
-    best->standing.epoch = exclusive->epoch;
+    epoch_begin(self);
     best->standing.is_put_back = false;
     return true;
 }

@@ -105,6 +105,8 @@ uint64_t group_exclusive_faults(struct group *self);
 /* --- for the other files of the group --- */
 
 void exclusive_start(struct group *self);
+/* After a seek: the active member goes on in a new epoch, which fences what it did before. */
+void exclusive_renew_epoch(struct group *self);
 void exclusive_join(struct group *self, struct group_member *member);
 /* The member has left the list of members, and holds nothing. */
 void exclusive_leave(struct group *self, struct group_member *member);

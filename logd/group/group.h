@@ -72,8 +72,8 @@ struct group_member {
     bool stands_by;   /* another consumer of its queue is the active one */
     bool is_away;     /* these two: see keep.h */
     bool awaits_log;
-    /* Keyed groups: messages were taken from it. It must leave before its next report is handled,
-     * which could free a key too early. */
+    /* Messages were taken from it by a seek, or in a keyed group. It must leave before its next
+     * report is handled, which could acknowledge a later delivery, or free a key too early. */
     bool is_stale;
     bool is_transactional;          /* its acks are never cumulative; the caller sets this */
     bool is_jetstream;              /* chooses its rules (rules.h); the caller sets this */

@@ -33,6 +33,39 @@ void group_txn_take(struct group *self, struct group_member *member, uint64_t fi
     group_member_changed(self, member);
 }
 
+uint64_t group_txn_take_from_any(struct group *self, uint64_t first, uint64_t last)
+{
+    uint64_t count = 0;
+    group_start(self);
+    INVARIANT(last < self->cursor);
+    MEMBER_EACH (self, member) {
+        struct range held;
+        while (ranges_find_from(member->held, first, &held) && held.first <= last) {
+            held = (struct range){max_u64(held.first, first), min_u64(held.last, last), 0};
+            group_txn_take(self, member, held.first, held.last);
+            count += range_length(held.first, held.last);
+        }
+    }
+    for (uint64_t at = first; at <= last; at++) {
+        if (!group_is_settled(self, at)) {
+            group_take_out(self, at, at);
+            group_settle(self, at, at);
+            deaths_acked(self, at, at);
+            if (self->handled != NULL) {
+                offset_set_add(self->handled, at, at);
+            }
+            count++;
+        }
+    }
+    group_head_moved(self);
+    return count;
+}
+
+bool group_txn_is_ordered(const struct group *self)
+{
+    return exclusive_is_strict(self);
+}
+
 void group_txn_proposed(struct group *self)
 {
     self->proposed++;

@@ -11,6 +11,11 @@
 const char *group_txn_check(const struct group *self, const struct group_member *member,
                             uint64_t after, uint64_t first, uint64_t last);
 void group_txn_take(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
+/* The same for the inputs of an append, which any member may hold by now, or none. They must
+ * have been delivered. Returns how many of them were not settled. */
+uint64_t group_txn_take_from_any(struct group *self, uint64_t first, uint64_t last);
+/* Must transactions acknowledge the group's messages in the order of their offsets? */
+bool group_txn_is_ordered(const struct group *self);
 /* Call group_changes_applied when the entry is applied. */
 void group_txn_proposed(struct group *self);
 

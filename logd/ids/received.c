@@ -60,3 +60,12 @@ int received_read(struct received *self, struct span state)
     }
     return 0;
 }
+
+struct uuid received_refuser(const struct uuid *sender)
+{
+    struct uuid refuser;
+    for (size_t i = 0; i < sizeof(refuser.bytes); i++) {
+        refuser.bytes[i] = (uint8_t) ~sender->bytes[i];
+    }
+    return refuser;
+}

@@ -18,6 +18,9 @@ void received_release(struct received *self);
 uint64_t received_index(const struct received *self, const struct uuid *sender);
 /* An index never decreases. */
 void received_raise(struct received *self, const struct forwarded *forwarded);
+/* The sender under which a stream logs that it has refused an append of `sender`
+ * (logd/txn/appends.h). Such an entry has no records. */
+struct uuid received_refuser(const struct uuid *sender);
 
 /* Append the fields of a StreamState. */
 void received_write(const struct received *self, struct buf *out);

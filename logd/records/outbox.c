@@ -171,7 +171,7 @@ static struct slice batch_keep(struct payload *owner, struct span batch)
 
 static uint64_t memory_of(const struct outbox_output *output)
 {
-    return output->batch.bytes.size + OUTPUT_OVERHEAD_BYTES;
+    return output->batch.bytes.size + output->rest.bytes.size + OUTPUT_OVERHEAD_BYTES;
 }
 
 static void kept_add(struct outbox *self, struct outbox_target *target, struct outbox_output run)
@@ -221,6 +221,8 @@ static int output_add(struct outbox *self, struct payload *owner, struct span it
     struct outbox_output *own = MEM_NEW(struct outbox_output);
     *own = output;
     own->batch = batch_keep(owner, view.batch);
+    own->key_offset = view.key_offset;
+    own->rest = view.rest.size != 0 ? batch_keep(owner, view.rest) : (struct slice){0};
     list_push_back(&target->outputs, &own->node);
     count_bytes(self, target, own->group_id, memory_of(own));
     return 0;
@@ -232,6 +234,7 @@ static void output_remove(struct outbox *self, struct outbox_target *target,
     count_bytes(self, target, output->group_id, 0 - memory_of(output));
     list_remove(&output->node);
     slice_release(&output->batch);
+    slice_release(&output->rest);
     mem_free(output);
 }
 
@@ -272,25 +275,6 @@ void outbox_clear(struct outbox *self)
 }
 
 /* --- applying --- */
-
-int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *entry)
-{
-    struct entry_acks__of_group_view acks;
-    struct span item;
-    struct entry_txn_view txn;
-    int error = entry_txn_view_read(entry->bytes, &txn);
-    if (error != 0 || entry_acks__of_group_view_read(txn.acks, &acks) != 0 ||
-        (acks.acked.count == 0 && !txn.has_remove)) {
-        return ERR_BAD_FORMAT;
-    }
-    struct outbox_output output = {.index = index, .group_id = acks.group_id, .floor = txn.floor};
-    output.last = offset_range_view(view_last_bytes(acks.acked)).last;
-    output.first = view_next_bytes(&acks.acked, &item) ? offset_range_view(item).first : 0;
-    while (error == 0 && view_next_bytes(&txn.outputs, &item)) {
-        error = output_add(self, entry->owner, item, output, txn.revision);
-    }
-    return error;
-}
 
 /* Two are enough: the first one does not grow, so it is uploaded in the end. */
 static void rewind_add(struct outbox_share *share, struct outbox_rewind rewind)
@@ -398,6 +382,23 @@ static void copier_set(struct outbox *self, const struct copier_view *copier)
     self->copier_count = kept;
 }
 
+static void forwarded_apply(struct outbox *self, struct forwarded_view item)
+{
+    uint64_t fed_end = fed_end_of(self, item.log_group);
+    fed_raise(self, item.log_group, item.next_offset);
+    struct outbox_stored stored = {
+        .index = item.index,
+        .next_offset = item.next_offset,
+        .uploaded = item.uploaded,
+        .is_removed = item.is_removed,
+        .keeps = item.keeps,
+    };
+    struct outbox_target *target = outbox_find(self, item.log_group);
+    if (target != NULL) {
+        target_apply(self, target, &stored, fed_end);
+    }
+}
+
 void outbox_apply_forwarded(struct outbox *self, struct span entry)
 {
     struct entry_acks_view view = entry_acks_view(entry);
@@ -414,20 +415,31 @@ void outbox_apply_forwarded(struct outbox *self, struct span entry)
         copier_set(self, &copier);
     }
     VIEW_EACH (forwarded, item, view.forwarded) {
-        uint64_t fed_end = fed_end_of(self, item.log_group);
-        fed_raise(self, item.log_group, item.next_offset);
-        struct outbox_stored stored = {
-            .index = item.index,
-            .next_offset = item.next_offset,
-            .uploaded = item.uploaded,
-            .is_removed = item.is_removed,
-            .keeps = item.keeps,
-        };
-        struct outbox_target *target = outbox_find(self, item.log_group);
-        if (target != NULL) {
-            target_apply(self, target, &stored, fed_end);
-        }
+        forwarded_apply(self, item);
     }
+}
+
+int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *entry)
+{
+    struct entry_acks__of_group_view acks;
+    struct span item;
+    struct entry_txn_view txn;
+    int error = entry_txn_view_read(entry->bytes, &txn);
+    if (error != 0 || entry_acks__of_group_view_read(txn.acks, &acks) != 0 ||
+        (acks.acked.count == 0 && !txn.has_remove &&
+         !txn_output_view(view_last_bytes(txn.outputs)).has_rest)) {
+        return ERR_BAD_FORMAT;
+    }
+    if (txn.has_decided) {
+        forwarded_apply(self, forwarded_view(txn.decided));
+    }
+    struct outbox_output output = {.index = index, .group_id = acks.group_id, .floor = txn.floor};
+    output.last = offset_range_view(view_last_bytes(acks.acked)).last;
+    output.first = view_next_bytes(&acks.acked, &item) ? offset_range_view(item).first : 0;
+    while (error == 0 && view_next_bytes(&txn.outputs, &item)) {
+        error = output_add(self, entry->owner, item, output, txn.revision);
+    }
+    return error;
 }
 
 void outbox_forget_group(struct outbox *self, uint64_t group_id)
@@ -459,14 +471,14 @@ struct outbox_stored outbox_read_answer(struct span forward_ok, uint64_t last)
 }
 
 void outbox_append_stored(const struct outbox_target *target, const struct outbox_stored *stored,
-                          struct buf *out)
+                          uint32_t field, struct buf *out)
 {
-    VIEW_WRITE(out, entry_acks,
-               WITH_MESSAGE(forwarded, forwarded, WITH(log_group, target->log_group),
-                            WITH(stream_id, uuid_span(&target->id)), WITH(index, stored->index),
-                            WITH(next_offset, stored->next_offset),
-                            WITH(uploaded, stored->uploaded), WITH(is_removed, stored->is_removed),
-                            .keeps = stored->keeps));
+    size_t item = pb_begin(out, field);
+    VIEW_WRITE(out, forwarded, WITH(log_group, target->log_group),
+               WITH(stream_id, uuid_span(&target->id)), WITH(index, stored->index),
+               WITH(next_offset, stored->next_offset), WITH(uploaded, stored->uploaded),
+               WITH(is_removed, stored->is_removed), .keeps = stored->keeps);
+    pb_end(out, item);
 }
 
 /* --- saving --- */
@@ -483,6 +495,7 @@ static void write_output(const struct outbox_target *target, const struct outbox
                WITH(first, output->first), WITH(last, output->last),
                .stored_from = output->stored_from, .stored_end = output->stored_end);
     if (has_batch) {
+        VIEW_WRITE(out, txn_output, .key_offset = output->key_offset, .rest = output->rest.bytes);
         pb_append_bytes(out, TXN_OUTPUT__BATCH, output->batch.bytes);
     }
     pb_end(out, item);

@@ -13,6 +13,9 @@
 #include "common/base/uuid.h"
 #include "logd/base/retry.h"
 
+/* In an entry whose outputs belong to no group. No group has this ID. */
+#define OUTBOX_NO_GROUP INT64_MAX
+
 /* What one transaction has for one target. */
 struct outbox_output {
     struct list node;
@@ -25,7 +28,14 @@ struct outbox_output {
     uint64_t stored_end;
     uint32_t count;
     struct slice batch;
+    uint64_t key_offset; /* these two only in an append: see logd/txn/appends.h */
+    struct slice rest;
 };
+
+static inline bool outbox_is_append(const struct outbox_output *output)
+{
+    return output->rest.bytes.size != 0;
+}
 
 /* The part of one group in a target. */
 struct outbox_share {
@@ -56,6 +66,12 @@ struct outbox_progress {
     int error; /* of the last try */
     uint64_t failing_since_ms;
     uint64_t asked_ms; /* how far the target is uploaded */
+    /* The target's answer to the append with the index stored.index. */
+    struct outbox_verdict {
+        struct outbox_stored stored;
+        bool is_refused;
+        bool is_proposed;
+    } verdict;
 };
 
 struct outbox_target {
@@ -127,9 +143,9 @@ const struct outbox_copier *outbox_find_copier(const struct outbox *self, uint64
 
 /* The target has answered a batch that ended with the entry `last`. Returns what to log. */
 struct outbox_stored outbox_read_answer(struct span forward_ok, uint64_t last);
-/* Append a field of an EntryAcks. */
+/* Append a Forwarded as this field of an entry. */
 void outbox_append_stored(const struct outbox_target *target, const struct outbox_stored *stored,
-                          struct buf *out);
+                          uint32_t field, struct buf *out);
 
 /* Append the fields of a StreamState. Without `has_batches`, they say only what a restore needs. */
 void outbox_write(const struct outbox *self, bool has_batches, struct buf *out);

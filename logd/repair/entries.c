@@ -9,8 +9,6 @@
 #include "logd/group/limits.h"
 #include "logd/stream/body.h"
 
-#define NO_GROUP INT64_MAX /* no group has this ID */
-
 enum { LETTERS_BYTES = 128 << 10 }; /* of dead letters in one entry */
 
 /* Returns the payload of a new entry; valid until the next call. */
@@ -189,13 +187,15 @@ static void add_lacking(struct repair_entries *self, const struct hash64 *own,
                         struct view_list outputs)
 {
     VIEW_EACH (txn_output, item, outputs) {
-        if (item.batch.size == 0 ||
+        /* The inputs of an append are not acknowledged yet, so they come again. */
+        if (item.batch.size == 0 || item.has_rest ||
             hash64_get(own, output_key(item.log_group, item.first, item.batch)) != NULL) {
             continue;
         }
         struct buf *out = add(self, LOG_KIND_TXN, 0);
         struct offset_range_view input = {WITH(first, item.first), WITH(last, item.first)};
-        struct entry_acks__of_group_view acks = {WITH(group_id, NO_GROUP), .acked_view = &input};
+        struct entry_acks__of_group_view acks = {WITH(group_id, OUTBOX_NO_GROUP),
+                                                 .acked_view = &input};
         bool is_round = item.first == 0; /* of timers: it has no inputs */
         VIEW_WRITE(out, entry_txn, .acks_view = is_round ? NULL : &acks, .has_remove = is_round,
                    WITH(revision, item.revision),

@@ -219,9 +219,10 @@ int stream_propose_shared(struct stream *self, uint8_t kind, const struct slice 
         return ERR_AGAIN;
     }
     uint64_t ts_us = stream_stamp_us(self);
-    /* The outputs take the place of jobs or timers. */
+    /* The outputs take the place of jobs, of timers, or of an append that waits. */
     bool has_jobs = self->spec.retention != RAILGUN__STREAM_SPEC__RETENTION__LIMITS;
-    bool is_move = kind == LOG_KIND_TXN && (has_jobs || self->spec.is_timers);
+    bool is_move = kind == LOG_KIND_TXN &&
+                   (has_jobs || self->spec.is_timers || entry_txn_view(payload->bytes).has_decided);
     int error = (is_move ? replica_propose_move : replica_propose)(self->replica, kind, 0, 0, ts_us,
                                                                    payload, ret_index);
     if (error == 0) {

@@ -8,6 +8,7 @@
 #include "logd/consumers/body.h"
 #include "logd/group/txn.h"
 #include "logd/stream/body.h"
+#include "logd/txn/appends.h"
 #include "logd/txn/txn.h"
 #include "logd/txn/uploaded.h"
 
@@ -29,6 +30,7 @@ struct sending {
     uint64_t log_group;
     uint64_t first;
     uint64_t last;
+    bool is_append;
 };
 
 /* --- why outputs wait --- */
@@ -154,7 +156,13 @@ static void on_forwarded(void *ud, int error, struct span meta, struct span body
     target->progress.flight = NULL;
     struct outbox_stored stored = outbox_read_answer(meta, sending->last);
     stored.keeps = stream->spec.is_timers && logd_has_level(stream->logd, CLUSTER_LEVEL_SEVEN);
-    if (error == 0 && stored.index >= sending->first) {
+    bool is_stored = error == 0 && stored.index >= sending->first;
+    if (sending->is_append && (is_stored || error == ERR_WRONG_OFFSET)) {
+        stored.index = sending->first;
+        target->progress = (struct outbox_progress){.stored = target->progress.stored,
+                                                    .is_unlogged = target->progress.is_unlogged,
+                                                    .verdict = {stored, .is_refused = !is_stored}};
+    } else if (is_stored) {
         target_settled(stream, target, stored);
     } else { /* without an error: the target has an earlier batch that is not committed yet */
         target_failed(stream, target, error != 0 ? error : ERR_OVERLOADED);
@@ -171,7 +179,8 @@ static struct slice join(const struct logd *logd, const struct outbox_target *ta
     size_t size = oldest->batch.bytes.size;
     uint64_t count = oldest->count;
     *ret_last = oldest->index;
-    for (; end != NULL && count + end->count <= limits->records_max &&
+    for (; end != NULL && !outbox_is_append(oldest) && !outbox_is_append(end) &&
+           count + end->count <= limits->records_max &&
            size + end->batch.bytes.size <= min_u64(JOINED_BYTES_MAX, limits->batch_bytes_max);
          end = outbox_next(target, end)) {
         size += end->batch.bytes.size;
@@ -203,7 +212,8 @@ static void target_send(struct stream *stream, struct outbox_target *target,
     }
     struct sending *sending = MEM_NEW(struct sending);
     LOCAL_BUF(meta);
-    *sending = (struct sending){logd, stream->log_group, target->log_group, oldest->index, 0};
+    *sending = (struct sending){logd, stream->log_group, target->log_group, oldest->index,
+                                .is_append = outbox_is_append(oldest)};
     struct slice batch = join(logd, target, oldest, &sending->last);
     if (batch.owner == NULL) {
         mem_free(sending);
@@ -214,7 +224,8 @@ static void target_send(struct stream *stream, struct outbox_target *target,
     VIEW_WRITE(&meta, forward, WITH(sender, uuid_span(stream_id(stream))),
                WITH(first, sending->first), WITH(last, sending->last),
                WITH(stream_id, uuid_span(&target->id)), .heeds_limits = stream->spec.is_timers,
-               .hurries = keep_is_urgent(stream));
+               .hurries = keep_is_urgent(stream), .has_key_offset = sending->is_append,
+               .key_offset = oldest->key_offset);
     struct bus_outgoing request = {
         .type = RAILGUN__BUS_TYPE__BUS_LOG_FORWARD, .meta = buf_span(&meta), .body = batch};
     target->progress.flight = sending;
@@ -231,8 +242,34 @@ static void target_drop(struct stream *stream, struct outbox_target *target)
                  stream->log_group, target->log_group);
         tell(stream, target, oldest, "dropped, because the target was deleted for good", false);
     }
-    target_settled(stream, target,
-                   (struct outbox_stored){.index = stream->applied_index, .is_removed = true});
+    const struct outbox_output *append = oldest; /* it gets a verdict of its own */
+    while (append != NULL && !outbox_is_append(append)) {
+        append = outbox_next(target, append);
+    }
+    uint64_t last = append != NULL ? append->index - 1 : stream->applied_index;
+    target_settled(stream, target, (struct outbox_stored){.index = last, .is_removed = true});
+}
+
+/* Log the target's verdict on an append. Returns the loop time of the next call. */
+static uint64_t verdict_turn(struct stream *stream, struct outbox_target *target,
+                             const struct outbox_output *append, uint64_t now_ms)
+{
+    struct outbox_verdict *verdict = &target->progress.verdict;
+    uint64_t index;
+    if (verdict->stored.index != append->index) { /* the target is removed for good */
+        *verdict = (struct outbox_verdict){{.index = append->index}, .is_refused = true};
+    }
+    if (verdict->is_proposed) {
+        return UINT64_MAX; /* each applied entry gives the stream a turn */
+    }
+    int error = appends_propose_verdict(stream->groups, target, append, &index);
+    if (error != 0) {
+        return now_ms + (error == ERR_AGAIN ? GROUPS_FLUSH_MS : GROUPS_FLUSH_FULL_MS);
+    }
+    verdict->is_proposed = true;
+    *stream->groups->count->outputs += verdict->is_refused ? 0 : append->count;
+    txns_decided(stream->groups, append, verdict->is_refused, index);
+    return UINT64_MAX;
 }
 
 /* Returns the loop time of the next call. */
@@ -243,7 +280,12 @@ static uint64_t target_turn(struct stream *stream, struct outbox_target *target,
     if (progress->flight != NULL) {
         return UINT64_MAX;
     }
-    if (logd_catalog_lacks(stream->logd, target->log_group, target->revision)) {
+    bool is_removed = logd_catalog_lacks(stream->logd, target->log_group, target->revision);
+    if (oldest != NULL && outbox_is_append(oldest) &&
+        (is_removed || oldest->index == progress->verdict.stored.index)) {
+        return verdict_turn(stream, target, oldest, now_ms);
+    }
+    if (is_removed) {
         /* First log what was stored, or that would count as dropped. */
         if (progress->stored.is_removed ? oldest != NULL : !progress->is_unlogged) {
             target_drop(stream, target);
@@ -270,7 +312,8 @@ static uint64_t log_answers(struct groups *groups, uint64_t now_ms, bool is_urge
     buf_reset(&groups->meta);
     LIST_EACH (const struct outbox_target, target, &outbox->targets, node) {
         if (target->progress.is_unlogged) {
-            outbox_append_stored(target, &target->progress.stored, &groups->meta);
+            outbox_append_stored(target, &target->progress.stored, ENTRY_ACKS__FORWARDED,
+                                 &groups->meta);
         }
     }
     if (groups->meta.size == 0) {

@@ -7,6 +7,7 @@
 #include "common/wire/hot.h"
 #include "common/wire/txn.h"
 #include "logd/consumers/remote.h"
+#include "logd/txn/appends.h"
 #include "logd/txn/outputs.h"
 #include "logd/consumers/body.h"
 #include "logd/group/txn.h"
@@ -16,6 +17,7 @@
 
 enum {
     ROOM_WAIT_MS = 5000,
+    VERDICT_WAIT_MS = 1000, /* meanwhile, all transactions of the stream wait */
     ANSWER_WAIT_MS = 60000, /* frontd has usually given up long before */
     SETTLE_WAIT_MS = 1000,
     ASK_AGAIN_MS = 5,
@@ -43,6 +45,7 @@ struct open_txn {
     uint16_t type;
     uint32_t left; /* its entry, and its outputs, that are not stored yet */
     uint64_t since_ms;
+    bool is_refused; /* its entry says that the condition of its append does not hold */
 };
 
 /* Messages that one member is said to hold. */
@@ -66,6 +69,7 @@ struct attempt {
         struct log_target_view target;
         struct span batch;
         uint32_t count;
+        uint64_t key_offset;
     } * outputs;
     struct answer_error error;
     struct buf *why; /* error.detail may point into it */
@@ -115,6 +119,33 @@ static int claim_receipts(struct attempt *self)
     return 0;
 }
 
+/* Does an earlier transaction with an append stand in the way? */
+static int check_undecided(struct attempt *self)
+{
+    struct group *group = self->hosted->group;
+    const struct ranges *undecided = appends_undecided(self->groups, group_replicated(group)->id);
+    if (undecided == NULL) {
+        return 0;
+    }
+    bool is_taken = false;
+    for (const struct claim *claim = self->claims; claim < self->claims + self->claim_count;
+         claim++) {
+        struct range next;
+        is_taken |= ranges_find_from(undecided, claim->first, &next) && next.first <= claim->last;
+    }
+    if (!is_taken && !group_txn_is_ordered(group)) {
+        return 0;
+    }
+    const char *why = outputs_why_waiting(self->groups->stream);
+    if (!is_taken && why == NULL &&
+        groups_now_ms(self->groups) < self->request->since_ms + VERDICT_WAIT_MS) {
+        return ERR_AGAIN;
+    }
+    buf_printf(self->why, "the append of an earlier commit still waits: %s",
+               why != NULL ? why : "its target has not answered yet");
+    return refuse(self, ERR_OVERLOADED, buf_text(self->why));
+}
+
 static int check_claims(struct attempt *self)
 {
     bool is_leased = self->request->link == NULL;
@@ -130,6 +161,10 @@ static int check_claims(struct attempt *self)
     struct group *group = self->hosted->group;
     if (groups_is_dropped(self->groups, group_replicated(group)->id)) {
         return refuse(self, ERR_STALE_DELIVERY, "the group was deleted");
+    }
+    error = check_undecided(self);
+    if (error != 0) {
+        return error;
     }
     uint64_t after = 0;
     for (size_t i = 0; i < self->claim_count; i++) {
@@ -223,6 +258,7 @@ static int check_outputs(struct attempt *self)
     self->outputs = MEM_NEW_ARRAY(self->txn.output_count + 1, struct checked_output);
     for (uint32_t i = 0; view_next_message(&rest, &output_view_type, &output); i++) {
         self->outputs[i].batch = output.batch;
+        self->outputs[i].key_offset = output.key_offset;
         if (!view_next_message(&self->meta.targets, &log_target_view_type,
                                &self->outputs[i].target) ||
             self->outputs[i].target.log_group == 0 ||
@@ -257,7 +293,8 @@ static int check_request(struct attempt *self)
 
 /* --- proposing --- */
 
-/* Returns the entry, without an owner if there is no memory. The batches are copied only once. */
+/* Returns the entry with the acknowledgements and all outputs but an append, without an owner if
+ * there is no memory. The batches are copied only once. */
 static struct slice entry_make(const struct attempt *self)
 {
     struct buf *head = &self->groups->meta;
@@ -274,7 +311,7 @@ static struct slice entry_make(const struct attempt *self)
     VIEW_WRITE(head, entry_txn,
                .change = repeats_describe(self->groups->stream, self->request->ticket, span_of(""),
                                           &change));
-    if (self->txn.output_count != 0) {
+    if (self->txn.output_count > (self->txn.append != 0)) {
         VIEW_WRITE(head, entry_txn, WITH(revision, self->meta.revision),
                    WITH(floor, self->claims[0].first - 1));
     }
@@ -286,6 +323,9 @@ static struct slice entry_make(const struct attempt *self)
     uint8_t *at = mempcpy(payload_data(entry), head->data, head->size);
     for (uint32_t i = 0; i < self->txn.output_count; i++) {
         struct span batch = self->outputs[i].batch;
+        if (i + 1 == self->txn.append) {
+            continue;
+        }
         buf_reset(head);
         VIEW_WRITE(head, txn_output, WITH(log_group, self->outputs[i].target.log_group),
                    WITH(stream_id, self->outputs[i].target.stream_id),
@@ -300,18 +340,43 @@ static struct slice entry_make(const struct attempt *self)
                           span_make(payload_data(entry), (size_t) (at - payload_data(entry)))};
 }
 
+/* Propose only the append. `rest` is the entry that follows if the target stores the append. */
+static int propose_append(struct attempt *self, struct span rest, uint64_t *ret_index)
+{
+    const struct checked_output *append = &self->outputs[self->txn.append - 1];
+    uint64_t first = self->claims[0].first;
+    LOCAL_BUF(entry);
+    VIEW_WRITE(&entry, entry_txn, .change = entry_txn_view(rest).change,
+               WITH(revision, self->meta.revision),
+               WITH_MESSAGE(outputs, txn_output, WITH(log_group, append->target.log_group),
+                            WITH(stream_id, append->target.stream_id), WITH(count, append->count),
+                            WITH(group_id, group_replicated(self->hosted->group)->id),
+                            WITH(floor, first - 1), WITH(first, first),
+                            WITH(last, self->claims[self->claim_count - 1].last),
+                            WITH(key_offset, append->key_offset), WITH(rest, rest),
+                            WITH(batch, append->batch)));
+    int error =
+        stream_propose_control(self->groups->stream, LOG_KIND_TXN, buf_span(&entry), ret_index);
+    if (error == 0) {
+        appends_proposed(self->groups, rest);
+    }
+    return error;
+}
+
 static int propose(struct attempt *self, uint64_t *ret_index)
 {
-    struct groups *groups = self->groups;
-    groups_propose_soon(groups, self->hosted);
-    int error = group_has_changes(self->hosted->group) ? groups_propose_changes(groups) : 0;
+    int error = groups_before_txn(self->groups, self->hosted);
     if (error != 0) {
         return error;
     }
     struct slice entry = entry_make(self);
+    if (entry.owner == NULL) {
+        return ERR_OVERLOADED;
+    }
     uint8_t kind = self->txn.output_count != 0 ? LOG_KIND_TXN : LOG_KIND_ACKS;
-    error = entry.owner != NULL ? stream_propose_shared(groups->stream, kind, &entry, ret_index)
-                                : ERR_OVERLOADED;
+    error = self->txn.append != 0
+                ? propose_append(self, entry.bytes, ret_index)
+                : stream_propose_shared(self->groups->stream, kind, &entry, ret_index);
     slice_release(&entry);
     return error;
 }
@@ -336,6 +401,10 @@ static void proposed(struct attempt *self, uint64_t index)
 {
     struct groups *groups = self->groups;
     struct hosted *hosted = self->hosted;
+    if (self->txn.append != 0) { /* the request waits for its entry, and for txns_decided */
+        open_new(groups, self->request->ticket, self->request->type, index, 2);
+        return;
+    }
     groups_tick(groups, hosted);
     for (size_t i = 0; i < self->claim_count; i++) {
         const struct claim *claim = &self->claims[i];
@@ -346,12 +415,7 @@ static void proposed(struct attempt *self, uint64_t index)
                              claim->last);
         }
     }
-    group_txn_proposed(hosted->group);
-    groups->acks_proposed = index;
-    (*groups->count->txns)++;
-    group_check_distance(hosted->group);
-    groups_dead_check(groups, hosted);
-    groups_touched(groups, hosted);
+    groups_after_txn(groups, hosted, index);
     for (size_t i = 0; self->request->link == NULL && i < self->claim_count; i++) {
         struct member *member = hash64_get(groups->leases, self->claims[i].lease);
         if (member != NULL && ranges_total(member->share.held) == 0) {
@@ -444,12 +508,25 @@ static void open_free(struct groups *groups, struct open_txn *open)
 }
 
 /* The transaction may be committed. A repeat can learn more. */
-static void open_interrupt(struct groups *groups, struct open_txn *open, const char *detail)
+static void ask_again(struct groups *groups, uint64_t ticket, const char *detail)
 {
-    answer_error(stream_logd(groups->stream), open->ticket,
+    answer_error(stream_logd(groups->stream), ticket,
                  &(struct answer_error){
                      .error = ERR_TIMEOUT, .detail = detail, .retry_after_ms = ASK_AGAIN_MS});
+}
+
+static void open_interrupt(struct groups *groups, struct open_txn *open, const char *detail)
+{
+    ask_again(groups, open->ticket, detail);
     open_free(groups, open);
+}
+
+static void refuse_append(struct groups *groups, uint64_t ticket)
+{
+    (*groups->count->txns_refused)++;
+    groups_refuse(groups, ticket, ERR_WRONG_OFFSET,
+                  "nothing was committed: the key of the append has another offset by now, or "
+                  "cannot be read");
 }
 
 /* An earlier attempt was committed. Wait for those of its outputs that are not stored yet. */
@@ -460,9 +537,12 @@ static void resume(const struct request *request)
     const struct bus_message *message = request->message;
     struct txn_result_view result = txn_result_view(request->result);
     bool may_be_dropped = result.index != 0 && outbox->dropped != result.outputs_dropped;
+    bool is_being_decided = false;
     uint32_t left = 0;
     LIST_EACH (const struct outbox_target, target, &outbox->targets, node) {
         const struct outbox_stored *stored = &target->progress.stored;
+        const struct outbox_verdict *verdict = &target->progress.verdict;
+        is_being_decided |= verdict->is_proposed && verdict->stored.index == result.index;
         for (const struct outbox_output *output = outbox_after(target, result.index - 1);
              output != NULL && output->index == result.index;
              output = outbox_next(target, output)) {
@@ -470,7 +550,11 @@ static void resume(const struct request *request)
             may_be_dropped |= output->index <= stored->index && stored->is_removed;
         }
     }
-    if (may_be_dropped) {
+    if (result.has_refused_key_offset) {
+        refuse_append(groups, message->ticket);
+    } else if (is_being_decided) { /* the entry with the verdict replaces the result */
+        ask_again(groups, message->ticket, "its append is being decided");
+    } else if (may_be_dropped) {
         groups_refuse(groups, message->ticket, ERR_TIMEOUT, OUTPUTS_DROPPED);
     } else if (left == 0) {
         groups_answer(groups, message->ticket, message->type, NULL);
@@ -499,7 +583,9 @@ void txns_handle(const struct request *request)
 /* `doubt` is NULL if everything is stored. */
 static void open_answer(struct groups *groups, struct open_txn *open, const char *doubt)
 {
-    if (doubt == NULL) {
+    if (doubt == NULL && open->is_refused) {
+        refuse_append(groups, open->ticket);
+    } else if (doubt == NULL) {
         groups_answer(groups, open->ticket, open->type, NULL);
     } else {
         groups_refuse(groups, open->ticket, ERR_TIMEOUT, doubt);
@@ -516,6 +602,21 @@ void txns_part_settled(struct groups *groups, uint64_t index, bool is_stored)
     } else if (open != NULL && --open->left == 0) {
         open_answer(groups, open, NULL);
     }
+}
+
+void txns_decided(struct groups *groups, const struct outbox_output *append, bool is_refused,
+                  uint64_t index)
+{
+    struct txns *self = &groups->txns;
+    struct open_txn *open =
+        !list_is_empty(&self->open) ? hash64_remove(self->by_index, append->index) : NULL;
+    if (open == NULL) {
+        return;
+    }
+    open->index = index;
+    open->is_refused = is_refused;
+    open->left = 1 + (is_refused ? 0 : entry_txn_view(append->rest.bytes).outputs.count);
+    (void) hash64_put(self->by_index, index, open); /* the index is new */
 }
 
 static uint64_t txns_turn(struct groups *groups)
@@ -570,6 +671,7 @@ static void txns_end(struct groups *groups)
                        "the stream's leader has ended before the outputs were confirmed");
     }
     hash64_destroy(&self->by_index);
+    appends_end(groups);
     self->log_at_ms = 0;
 }
 
@@ -579,7 +681,13 @@ static uint64_t turn(struct groups *groups, uint64_t now_ms)
     return min_u64(again_ms, outputs_turn(groups, now_ms));
 }
 
+static bool has_undecided(struct groups *groups, uint64_t group_id)
+{
+    return appends_undecided(groups, group_id) != NULL;
+}
+
 const struct txn_listeners TXN_LISTENERS = {
+    .has_undecided = has_undecided,
     .turn = turn,
     .joined = outputs_hold_group,
     .part_settled = txns_part_settled,

@@ -50,6 +50,8 @@ struct target {
     struct span stream_id;
     struct buf batch;
     uint32_t origin; /* the number of its first output in the client's frame */
+    bool has_key_offset;
+    uint64_t key_offset;
 };
 
 struct committing {
@@ -138,6 +140,29 @@ static void add_timer(struct committing *self, const struct topic *topic,
     }
 }
 
+/* The records of an append have one key, and so one partition. They must stay alone there. */
+static void add_append(struct committing *self, const struct output_view *output, uint32_t origin,
+                       bool is_whole)
+{
+    const struct session *session = self->job.fanout->session;
+    struct topic topic = is_whole ? whole_topic_of(session, output->stream) : (struct topic){0};
+    struct span rest = output->batch;
+    struct span key = {0};
+    char room[NAME_SIZE_MAX];
+    bool is_routed =
+        topic.count != 0 && batch_next_key(&rest, &key) == 1 &&
+        (output->stream_id.size == 0 || span_equal(output->stream_id, uuid_span(&topic.first->id)));
+    MEM_GROW(self->targets, self->count, self->capacity, 4);
+    struct target *target = &self->targets[self->count++];
+    *target = (struct target){.stream_id = is_routed ? (struct span){0} : output->stream_id,
+                              .origin = origin,
+                              WITH(key_offset, output->key_offset)};
+    buf_append(&target->name,
+               is_routed ? topic_stream_name(&topic, partition_of_key(key, topic.count), room)
+                         : real_name(session, output->stream));
+    buf_append(&target->batch, output->batch);
+}
+
 static void add_output(struct committing *self, const struct output_view *output, uint32_t origin,
                        bool is_whole)
 {
@@ -188,15 +213,17 @@ int commit_send(struct fanout *fanout, const struct frame_view *view, uint32_t c
     uint32_t origin = 0;
     self->numbers = hash_new();
     VIEW_EACH (output, output, txn.outputs) {
-        add_output(self, &output, origin++, is_whole);
+        (output.has_key_offset ? add_append : add_output)(self, &output, origin++, is_whole);
     }
     LOCAL_BUF(body);
     buf_append(&body, inputs);
     for (uint32_t i = 0; i < self->count; i++) {
         struct target *target = &self->targets[i];
-        VIEW_WRITE(&body, txn,
-                   WITH_MESSAGE(outputs, output, .stream = buf_span(&target->name),
-                                .stream_id = target->stream_id, .batch = buf_span(&target->batch)));
+        VIEW_WRITE(
+            &body, txn,
+            WITH_MESSAGE(outputs, output, .stream = buf_span(&target->name),
+                         .stream_id = target->stream_id, .has_key_offset = target->has_key_offset,
+                         .key_offset = target->key_offset, .batch = buf_span(&target->batch)));
         buf_release(&target->batch);
     }
     job_ask(&self->job, 0, channel, BODY(TXN), buf_span(&body), view->body.size);
