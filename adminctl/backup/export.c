@@ -1,5 +1,5 @@
-/* export, import: write the records of a stream to a file, and publish them from there. One record
- * a line: as JSON, as `adminctl read -o json` prints it, or only the payload. */
+/* stream export: writes the records of a stream to a file. One record a line: as JSON with the same
+ * fields in every line, or only the payload. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,9 +7,11 @@
 #include <unistd.h>
 
 #include "common/base/hint.h"
+#include "common/base/key_filter.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/backup/file_format.h"
 #include "adminctl/backup/interleave.h"
 #include "adminctl/backup/one_stream.h"
 #include "adminctl/backup/transactions.h"
@@ -18,16 +20,8 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/position.h"
 #include "adminctl/base/request.h"
-#include "adminctl/messages/pub.h"
 #include "adminctl/records/message.h"
 #include "adminctl/records/printing.h"
-
-enum file_format { FORMAT_JSONL, FORMAT_RAW };
-#define FORMAT_WORDS "jsonl|raw"
-#define FORMAT_HELP                                                                                \
-    "jsonl: offset, time, payload, ID, key and headers as JSON; raw: only the payload"
-
-/* --- export --- */
 
 /* Make a new file the standard output. Returns 0, or an exit code after printing the error. */
 static int write_to(struct new_file *file, const char *path)
@@ -45,14 +39,14 @@ static int write_to(struct new_file *file, const char *path)
 /* Find the offset at which to stop: that of `to`, or now the end. A growing stream has no other
  * end. Returns 0, or an rg_err. */
 static int find_stop(struct ctl *ctl, const char *stream, const struct rg_start *to,
-                     uint64_t *ret_offset)
+                     const struct rg_read_options *options, uint64_t *ret_offset)
 {
     struct rg_reader *reader = NULL;
     int result = one_stream_ends(ctl, stream, &(uint64_t){0}, ret_offset);
     if (result == RG_OK && to->at == RG_START_OFFSET) {
         *ret_offset = to->value < *ret_offset ? to->value : *ret_offset;
     } else if (result == RG_OK && to->at != RG_START_DEFAULT) {
-        result = one_stream_open(ctl, stream, *to, &reader);
+        result = one_stream_open_with(ctl, stream, *to, options, &reader);
         *ret_offset = result == RG_OK ? rg_reader_offset(reader) : 0;
         rg_reader_close(&reader);
     }
@@ -69,6 +63,7 @@ struct export_job {
     const char *path; /* NULL: standard output */
     struct rg_start from;
     struct rg_start to;
+    struct rg_read_options options; /* `key` ends with a NUL */
     bool json;
     struct new_file file;
     bool has_begun;
@@ -88,17 +83,37 @@ static bool fits_in_line(const struct rg_record *record)
     return first_with_newline == 0;
 }
 
+/* Say how to export the rest of the same records, after the last one that was written. */
+static void put_remedy(struct export_job *self, const char *name, const struct printing *printing)
+{
+    const char *filter = self->options.filter;
+    const char *key = self->options.key.data;
+    buf_printf(&self->remedy, ". To continue: %s",
+               HINT("adminctl stream export %s %-s %-s %-s %-s --from %" PRIu64 " %-s", name,
+                    printing->has_partition ? HINT("--partition %u", printing->partition) : "",
+                    self->json ? "" : "--format raw",
+                    filter != NULL ? HINT("--filter %s", filter) : "",
+                    key != NULL ? HINT("--key %s", key) : "", printing->next,
+                    self->to.at != RG_START_DEFAULT ? HINT("--to %" PRIu64, printing->to) : ""));
+    if (self->path != NULL) {
+        buf_printf(&self->remedy, " %s", HINT(">> %s", or_empty(self->file.incomplete)));
+    }
+}
+
 static int export_stream(struct export_job *self, struct ctl *ctl, const char *stream,
                          uint32_t partition)
 {
     struct printing printing = {.json = self->json,
+                                .has_all_fields = true,
+                                .is_selective =
+                                    self->options.filter != NULL || self->options.key.size != 0,
                                 .format = "%p\\n",
                                 .count = UINT64_MAX,
                                 .wants = self->json ? NULL : fits_in_line,
                                 .has_partition = ctl->partitions->is_whole,
                                 .partition = partition};
     struct rg_reader *reader = NULL;
-    int result = find_stop(ctl, stream, &self->to, &printing.to);
+    int result = find_stop(ctl, stream, &self->to, &self->options, &printing.to);
     LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     bool is_known = result == RG_OK && ask_describe(ctl, stream, NULL, NULL, &ok) == 0;
     if (self->to.at == RG_START_DEFAULT && (!is_known || displaces_records(ok->stream->spec))) {
@@ -108,7 +123,7 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
         ctl_note("an export has no waiting timers: `adminctl stream backup` saves them");
     }
     if (result == RG_OK) {
-        result = one_stream_open(ctl, stream, self->from, &reader);
+        result = one_stream_open_with(ctl, stream, self->from, &self->options, &reader);
     }
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot export stream '%s'", stream);
@@ -132,13 +147,7 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
                             "split it: leave out --format raw",
                             first_with_newline, stream);
     } else if (result != CTL_OK && printing.next != 0 && printing.next < printing.to) {
-        buf_printf(&self->remedy, ". To continue: %s%s%s",
-                   HINT("adminctl stream export %s %-s %-s --from %" PRIu64,
-                        printing.has_partition ? ctl->partitions->topic : stream,
-                        printing.has_partition ? HINT("--partition %u", partition) : "",
-                        self->json ? "" : "--format raw", printing.next),
-                   self->path != NULL ? " " : "",
-                   self->path != NULL ? HINT(">> %s", or_empty(self->file.incomplete)) : "");
+        put_remedy(self, printing.has_partition ? ctl->partitions->topic : stream, &printing);
     }
     rg_reader_close(&reader);
     return result;
@@ -161,7 +170,8 @@ static int export_run(struct export_job *self, struct ctl *ctl)
         new_file_protect_output();
     }
     running = self;
-    self->topic = self->json && ctl->partitions->is_whole ? interleave_new(ctl) : NULL;
+    self->topic =
+        self->json && ctl->partitions->is_whole ? interleave_new(ctl, &self->options) : NULL;
     int result = partitions_each(ctl, export_partition);
     running = NULL;
     if (self->topic != NULL) {
@@ -188,23 +198,38 @@ static int export_run(struct export_job *self, struct ctl *ctl)
 static unsigned given_format = FORMAT_JSONL;
 static const char *given_from = "first";
 static const char *given_to;
+static const char *given_filter;
+static const char *given_key;
 static const struct option_spec stream_export_specs[] = {
     {"format", 0, OPTION_CHOICE, &given_format, FORMAT_WORDS, FORMAT_HELP},
     {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " POSITION_HELP},
     {"to", 0, OPTION_TEXT, &given_to, "WHERE",
      "stop before this place, given as for --from; default: the end of the stream when the "
      "export begins"},
+    {"filter", 0, OPTION_TEXT, &given_filter, "MATCHERS",
+     "only records whose keys match, as in 'eu.*.paid,us.#': * is one word, # any number"},
+    {"key", 'k', OPTION_TEXT, &given_key, "KEY", "only records with exactly this key"},
 };
 
 static int stream_export(struct ctl *ctl)
 {
-    struct export_job self = {.json = given_format == FORMAT_JSONL, .file = {.fd = -1}};
+    struct export_job self = {.json = given_format == FORMAT_JSONL,
+                              .options = {.filter = given_filter, .key = message_bytes(given_key)},
+                              .file = {.fd = -1}};
 
     if (ctl_start_parse(given_from, &self.from) < 0) {
         return ctl_usage("stream export: --from is %s, not '%s'", CTL_START_FORMS, given_from);
     }
     if (given_to != NULL && ctl_start_parse(given_to, &self.to) < 0) {
         return ctl_usage("stream export: --to is %s, not '%s'", CTL_START_FORMS, given_to);
+    }
+    if ((given_key != NULL && given_key[0] == 0) ||
+        (given_filter != NULL && given_filter[0] == 0)) {
+        return ctl_usage("stream export: --key and --filter must not be empty");
+    }
+    const char *problem = given_filter != NULL ? key_filter_check(span_of(given_filter)) : NULL;
+    if (problem != NULL) {
+        return ctl_usage("stream export: --filter: %s", problem);
     }
     self.path =
         ctl->argument_count == 2 && strcmp(ctl->arguments[1], "-") != 0 ? ctl->arguments[1] : NULL;
@@ -214,121 +239,16 @@ static int stream_export(struct ctl *ctl)
     return result != 0 ? result : export_run(&self, ctl);
 }
 
-/* --- import --- */
-
-/* Add the stream's records to *total, and set *may_repeat unless it knows the IDs of all. Returns
- * 0, or an exit code after printing the error. */
-static int count_records(struct ctl *ctl, const char *stream, uint64_t *total, bool *may_repeat)
-{
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    const char *what = STR_FORMAT(320, "import to stream '%.255s'", stream);
-    int result = ask_describe(ctl, stream, NULL, what, &answer);
-    if (result != 0) {
-        return result;
-    }
-    uint64_t records = answer->stream->records;
-    const Railgun__DedupSpec *dedup =
-        answer->stream->spec != NULL ? answer->stream->spec->dedup : NULL;
-    bool leaves_out_duplicates =
-        dedup != NULL && (dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL ||
-                          dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED);
-    *total += records;
-    *may_repeat |= records > (leaves_out_duplicates ? answer->stream->dedup_ids : 0);
-    return 0;
-}
-
-/* Refuse to import into a stream or topic that may have these records already, and would store them
- * again. Returns 0, or an exit code after printing the error. */
-static int check_target(struct ctl *ctl, const char *stream)
-{
-    const struct partitions *chosen = ctl->partitions;
-    uint64_t records = 0;
-    bool may_repeat = false;
-    int result = count_records(ctl, stream, &records, &may_repeat);
-    for (uint32_t i = 1; result == 0 && chosen->is_whole && i < chosen->count; i++) {
-        result = count_records(ctl, PARTITION_NAME(chosen->topic, i), &records, &may_repeat);
-    }
-    if (result == 0 && may_repeat) {
-        result = ctl_refuse(RG_ERR_DIFFERS,
-                            "stream '%s' has %" PRIu64 " records and does not know the IDs of all: "
-                            "it could store records twice. If none of them is from this file, add "
-                            "--skip 0. If its first N lines are stored, add --skip N",
-                            stream, records);
-    }
-    return result;
-}
-
-static uint64_t given_skip = UINT64_MAX;
-static const struct option_spec stream_import_specs[] = {
-    {"format", 0, OPTION_CHOICE, &given_format, FORMAT_WORDS, FORMAT_HELP},
-    {"skip", 0, OPTION_NUMBER, &given_skip, "N",
-     "leave out the first N lines, because they are stored"},
-};
-
-static int stream_import(struct ctl *ctl)
-{
-    const struct partitions *chosen = ctl->partitions;
-    struct lines lines = {0};
-
-    const char *path = ctl->argument_count == 2 ? ctl->arguments[1] : "-";
-    struct pub pub = {.ctl = ctl,
-                      .stream = ctl->arguments[0],
-                      .topic = chosen->is_whole ? chosen->topic : NULL,
-                      .partitions = chosen->count,
-                      .source = strcmp(path, "-") != 0 ? path : NULL,
-                      .is_json = given_format == FORMAT_JSONL,
-                      .once = true,
-                      .is_import = true,
-                      .skip = given_skip != UINT64_MAX ? given_skip : 0};
-    int result = pub_open(path, &lines);
-    if (result != 0) {
-        return result;
-    }
-    lines.is_text = pub.is_json;
-    result = given_skip == UINT64_MAX ? check_target(ctl, pub.stream) : 0;
-    if (result == 0) {
-        result = pub_run(&pub, &(struct rg_expect){0}, &lines);
-        uint64_t stored = pub.stored_line != 0 ? pub.stored_line : pub.skip;
-        if (pub.unknown > 0) {
-            ctl_note("line %" PRIu64 " and the next %" PRIu64 " may be stored. To see the newest "
-                     "record: %s",
-                     pub.failed_line, pub.unknown - 1,
-                     HINT("adminctl read %s --from -1",
-                          pub.has_turned ? pub.partition_name : pub.stream));
-        }
-        if (result != 0 && stored > 0) {
-            ctl_note("%" PRIu64 " lines are stored. To continue after them: %s", stored,
-                     HINT("adminctl stream import %-s %-s --skip %" PRIu64 " %s %s",
-                          pub.is_json ? "" : "--format raw",
-                          chosen->is_whole ? "--all-partitions" : "", stored, ctl->arguments[0],
-                          path));
-        }
-    }
-    pub_close(&lines);
-    return result;
-}
-
 const struct command export_commands[] = {
     {.usage = "adminctl stream export NAME [FILE] [options]",
      .summary = "write the records to a file",
      .help = "Write the records of a stream to a new file or to standard output, one a line. "
-             "`stream import` reads them.\nWith --format raw, payloads must have no newlines. "
+             "Every line has the same fields. `stream import` reads them.\nWith --format raw, "
+             "payloads must have no newlines. "
              "The export waits for open transactions as `stream backup` does. If it fails, the "
              "file is named FILE.incomplete-NUMBER.",
      OPTIONS(stream_export_specs),
      PARTITIONS(.runs_once = true, .positions = "from to"),
      .run = stream_export},
-    {.usage = "adminctl stream import NAME [FILE] [options]",
-     .summary = "publish the records of a file",
-     .help =
-         "Publish the records of a file, or of standard input, that `stream export` has written. "
-         "They get new offsets and times. Each is stored exactly once, even if servers fail.\nIf "
-         "the import is interrupted, repeat the command: a stream with dedup.mode optional leaves "
-         "out "
-         "what it has. For other streams, the error says how to continue.\nIn a whole Kafka "
-         "topic, a record goes to the partition that its line names, or else to that of its key.",
-     OPTIONS(stream_import_specs),
-     PARTITIONS(.runs_once = true),
-     .run = stream_import},
     {0},
 };

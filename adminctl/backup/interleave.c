@@ -41,6 +41,7 @@ struct lane {
 
 struct interleave {
     struct ctl *ctl;
+    const struct rg_read_options *options;
     struct lane *lanes;
     uint32_t count;
     struct heap by_time; /* the lanes whose queues have lines */
@@ -77,7 +78,7 @@ static bool enqueue(const struct rg_record *record)
     struct head head = {.ts_us = record->ts_us,
                         .key_hash = key.size != 0 ? hash_bytes(key, 0) | 1 : 0};
     buf_append(queue, span_make(&head, sizeof(head)));
-    format_record_in(queue, NULL, record, &filling->reading.partition);
+    format_exported(queue, record, &filling->reading.partition);
     head.size = queue->size - start - sizeof(head);
     memcpy(queue->data + start, &head, sizeof(head));
     filling->reading.count = queue->size < filling->queue_max; /* 0 stops the reading */
@@ -115,7 +116,7 @@ static int refill(struct interleave *self, struct lane *lane)
     const char *stream = PARTITION_NAME(self->ctl->partitions->topic, lane->reading.partition);
     const struct rg_start from = {RG_START_OFFSET, lane->reading.next};
     struct rg_reader *reader = NULL;
-    int error = one_stream_open(self->ctl, stream, from, &reader);
+    int error = one_stream_open_with(self->ctl, stream, from, self->options, &reader);
     if (error < 0) {
         return CTL_FAIL_CALL(self->ctl, error, "cannot export stream '%s'", stream);
     }
@@ -167,10 +168,11 @@ static void take_oldest(struct interleave *self)
 
 /* --- for the export --- */
 
-struct interleave *interleave_new(struct ctl *ctl)
+struct interleave *interleave_new(struct ctl *ctl, const struct rg_read_options *options)
 {
     struct interleave *self = MEM_NEW(struct interleave);
     self->ctl = ctl;
+    self->options = options;
     self->count = ctl->partitions->count;
     self->lanes = MEM_NEW_ARRAY(self->count, struct lane);
     self->last_lanes = hash64_new();
@@ -184,7 +186,11 @@ int interleave_add(struct interleave *self, uint32_t partition, struct rg_reader
     struct lane *lane = &self->lanes[partition];
     size_t share = QUEUES_BYTES / self->count;
     lane->queue_max = share < QUEUE_BYTES_MAX ? share : QUEUE_BYTES_MAX;
-    lane->reading = (struct printing){.partition = partition, .to = to, .wants = enqueue};
+    lane->reading = (struct printing){.partition = partition,
+                                      .to = to,
+                                      .is_selective = self->options->filter != NULL ||
+                                                      self->options->key.size != 0,
+                                      .wants = enqueue};
     return fill(self, lane, reader);
 }
 

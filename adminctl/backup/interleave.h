@@ -11,7 +11,8 @@
 
 struct interleave;
 
-struct interleave *interleave_new(struct ctl *ctl);
+/* `options` are those of the readers, and are borrowed. */
+struct interleave *interleave_new(struct ctl *ctl, const struct rg_read_options *options);
 /* Add a partition, and read its first records. `to` is the offset at which to stop. The caller
  * closes the reader. Returns 0, or an exit code after printing the error. */
 int interleave_add(struct interleave *self, uint32_t partition, struct rg_reader *reader,

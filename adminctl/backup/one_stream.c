@@ -16,14 +16,21 @@ static int describe(struct ctl *ctl, const char *stream, Railgun__DescribeOk **r
 int one_stream_open(struct ctl *ctl, const char *stream, struct rg_start start,
                     struct rg_reader **ret_reader)
 {
+    return one_stream_open_with(ctl, stream, start, &(struct rg_read_options){0}, ret_reader);
+}
+
+int one_stream_open_with(struct ctl *ctl, const char *stream, struct rg_start start,
+                         const struct rg_read_options *options, struct rg_reader **ret_reader)
+{
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int error = describe(ctl, stream, &answer);
     if (error != 0) {
         return error;
     }
     bool is_topic = answer->stream->n_partition_streams > 1;
-    return rg_reader_open(ctl->client, is_topic ? answer->stream->partition_streams[0] : stream,
-                          start, ret_reader);
+    return rg_reader_open_with(ctl->client,
+                               is_topic ? answer->stream->partition_streams[0] : stream, start,
+                               options, ret_reader);
 }
 
 int one_stream_ends(struct ctl *ctl, const char *stream, uint64_t *ret_first, uint64_t *ret_next)

@@ -170,12 +170,24 @@ static struct span span_from(struct rg_bytes bytes)
     return span_make(bytes.data, bytes.size);
 }
 
-static void append_json(struct buf *out, const struct rg_record *record, const uint32_t *partition)
+static void begin_json(struct buf *out, const struct rg_record *record, const uint32_t *partition)
 {
     record_json_begin(out, record->offset, record->ts_us);
     if (partition != NULL) {
         buf_printf(out, "\"partition\": %" PRIu32 ", ", *partition);
     }
+}
+
+void format_exported(struct buf *out, const struct rg_record *record, const uint32_t *partition)
+{
+    begin_json(out, record, partition);
+    record_json_end_full(out, span_from(record->raw), span_from(record->id), span_from(record->key),
+                         span_from(record->payload));
+}
+
+static void append_json(struct buf *out, const struct rg_record *record, const uint32_t *partition)
+{
+    begin_json(out, record, partition);
     if (record->attempt > 0) {
         buf_printf(out, "\"attempt\": %" PRIu32 ", ", record->attempt);
     }

@@ -20,6 +20,8 @@ void format_record(struct buf *out, const char *format, const struct rg_record *
 /* The same for a record of a Kafka topic. JSON gains `partition`, unless that is NULL. */
 void format_record_in(struct buf *out, const char *format, const struct rg_record *record,
                       const uint32_t *partition);
+/* Append the record as a line of an export: JSON with all fields, also the unused ones. */
+void format_exported(struct buf *out, const struct rg_record *record, const uint32_t *partition);
 
 /* Like format_record, for ephemeral messages: topic, payload, key, headers, reply_to. */
 void format_delivery(struct buf *out, const char *format, const struct rg_es_delivery *delivery);

@@ -52,6 +52,13 @@ void lines_note_encoding(const struct lines *self, const char *source)
                  "UTF-8`",
                  source);
     }
+    if (self->has_lone_returns) {
+        ctl_note(
+            "%s has a carriage return (\\r) inside its first line, but only \\n ends a record. If "
+            "\\r ends its lines, convert it first: tr '\\r' '\\n'. If it is one record, "
+            "use `adminctl pub --whole`",
+            source);
+    }
 }
 
 /* Read more bytes. Returns 0, also at the end. */
@@ -108,6 +115,13 @@ bool lines_is_ready(const struct lines *self)
     return self->at_end || lines_find_end(self, self->start) != NULL || poll(&input, 1, 0) > 0;
 }
 
+/* Does the line contain a \r that ends a line, as in the files of the classic Mac OS? */
+static bool has_lone_return(const struct lines *self, struct span line)
+{
+    return !self->is_text && span_is(self->delimiter, "\n") &&
+           span_find(line, '\r') + 1 < line.size;
+}
+
 int lines_next(struct lines *self, struct span *ret_line)
 {
     for (;;) {
@@ -119,8 +133,10 @@ int lines_next(struct lines *self, struct span *ret_line)
             *ret_line = span_make(self->text.data + self->start, end - self->start);
             self->start = end + (found != NULL ? self->delimiter.size : 0);
             self->scanned = self->start;
-            if (!self->is_handed) {
+            bool is_first = !self->is_handed;
+            if (is_first) {
                 self->has_bom = text_has_bom(*ret_line);
+                self->has_lone_returns = has_lone_return(self, *ret_line);
                 *ret_line = self->is_text ? text_skip_bom(*ret_line) : *ret_line;
             }
             self->is_handed = true;
@@ -129,6 +145,9 @@ int lines_next(struct lines *self, struct span *ret_line)
             if (self->is_cut) { /* skip the rest of the line that was too long */
                 self->is_cut = false;
                 continue;
+            }
+            if (is_first && found == NULL && self->has_lone_returns) {
+                return ERR_USAGE;
             }
             return 1;
         }

@@ -25,7 +25,8 @@ struct lines {
     /* The input is text: skip a UTF-8 byte order mark. Not for payloads, which may begin with any
      * bytes. May be set after lines_init. */
     bool is_text;
-    bool has_bom; /* the first line began with a byte order mark */
+    bool has_bom;          /* the first line began with a byte order mark */
+    bool has_lone_returns; /* the first line has a \r before its end */
     bool at_end;
     bool has_returns; /* a line ended with "\r\n", and was returned with the \r */
     bool was_stopped; /* the end was caused by is_stopped */
@@ -45,12 +46,14 @@ void lines_init_text(struct lines *self, struct span text);
 /* Get the next line, without its delimiter (the last line may have none). Returns 1 with *ret_line
  * (valid until the next call), 0 at the end, or an error: ERR_IO (see errno); ERR_TOO_LARGE: the
  * line is longer than its limit, and the next call continues after it; ERR_OVERLOADED:
- * there is no memory for the line. */
+ * there is no memory for the line; ERR_USAGE: all lines of the input end with \r alone, so
+ * they would become one payload. lines_note_encoding explains that. */
 int lines_next(struct lines *self, struct span *ret_line);
 /* Count the remaining lines. Returns false if that would mean waiting for input. */
 bool lines_count_rest(struct lines *self, uint64_t *ret_count);
 
-/* Warn if the lines are payloads, and the input began with a byte order mark. */
+/* Warn if the lines are payloads, and the input began with a byte order mark or with a line
+ * that has a \r inside. */
 void lines_note_encoding(const struct lines *self, const char *source);
 
 /* Will lines_next return without waiting? False if unknown. */

@@ -31,9 +31,13 @@ static void print_record(struct printing *self, const struct rg_record *record)
 {
     bool is_null = self->null_format != NULL && rg_record_is_null(record);
     const char *format = is_null ? self->null_format : self->format;
+    const uint32_t *partition = self->has_partition ? &self->partition : NULL;
     self->count--;
-    format_record_in(&self->out, self->json ? NULL : format, record,
-                     self->has_partition ? &self->partition : NULL);
+    if (self->json && self->has_all_fields) {
+        format_exported(&self->out, record, partition);
+    } else {
+        format_record_in(&self->out, self->json ? NULL : format, record, partition);
+    }
     if (self->out.size >= WRITE_AT_BYTES) {
         printing_flush(self, record->offset + 1);
     }

@@ -12,6 +12,7 @@ struct printing {
     const char *format;      /* as in format.h; not used with `json` */
     const char *null_format; /* for records without a payload; NULL: `format` */
     bool json;
+    bool has_all_fields; /* with `json`: see format_exported */
     bool has_partition;
     uint32_t partition;
     const char *topic; /* not NULL: the reader has all its partitions, and sets `partition` */

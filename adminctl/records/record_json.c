@@ -2,6 +2,7 @@
 #include "adminctl/records/record_json.h"
 
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -19,9 +20,38 @@ const char *record_json_read(uint8_t *line, size_t size, struct buf *room,
     void *headers = buf_reserve(room, most * sizeof(struct record_json_header));
     const char *problem =
         record_json_parse_many(line, size, headers, most, ret_record, unknown, ud);
-    return problem != NULL && strcmp(problem, RECORD_JSON_NO_OBJECT) == 0 ? RECORD_JSON_NO_OBJECT
-               ". For plain text: --format raw"
-                                                                          : problem;
+    if (problem == NULL) {
+        return ret_record->has_bad_partition ? "partition must be a whole number from 0" : NULL;
+    }
+    if (strcmp(problem, RECORD_JSON_NO_OBJECT) == 0) {
+        return RECORD_JSON_NO_OBJECT ". For plain text: --format raw";
+    }
+    if (strcmp(problem, RECORD_JSON_NO_TEXT) == 0) {
+        return RECORD_JSON_NO_TEXT ". In DuckDB, cast the column to VARCHAR. In pandas, read the "
+                                   "export with dtype=False, and use json.dumps for an object";
+    }
+    return problem;
+}
+
+/* A stream that is no topic takes the records of all partitions. */
+static void note_unknown(void *ud, struct span field, bool is_of_header)
+{
+    char *problem = ud;
+    if (problem[0] == '\0' && (is_of_header || !span_is(field, "partition"))) {
+        (void) str_format(problem, RECORD_JSON_PROBLEM_SIZE,
+                          "the unknown field '%s'%s would be lost. To store each line as a "
+                          "payload: --format raw",
+                          STR_ESCAPE(48, field), is_of_header ? " of a header" : "");
+    }
+}
+
+const char *record_json_read_strictly(uint8_t *line, size_t size, struct buf *room,
+                                      struct record_json *ret_record,
+                                      char text[RECORD_JSON_PROBLEM_SIZE])
+{
+    text[0] = '\0';
+    const char *problem = record_json_read(line, size, room, ret_record, note_unknown, text);
+    return problem == NULL && text[0] != '\0' ? text : problem;
 }
 
 /* batch_append leaves out what is empty, and Kafka's clients would read that as null. */

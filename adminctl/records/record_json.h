@@ -11,6 +11,11 @@
 const char *record_json_read(uint8_t *line, size_t size, struct buf *room,
                              struct record_json *ret_record, record_json_unknown_fn *unknown,
                              void *ud);
+/* The same, but a field that cannot be stored is a problem, which is described in `text`. */
+enum { RECORD_JSON_PROBLEM_SIZE = 200 };
+const char *record_json_read_strictly(uint8_t *line, size_t size, struct buf *room,
+                                      struct record_json *ret_record,
+                                      char text[RECORD_JSON_PROBLEM_SIZE]);
 /* Append the record to a RecordBatch. */
 void record_json_encode(const struct record_json *record, struct buf *batch);
 

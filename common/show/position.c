@@ -14,9 +14,10 @@
 static bool time_read(struct span text, uint64_t *ret_us)
 {
     if (!span_begins_with(text, span_of("-"))) {
-        /* 2026, 20261120 and 202611202140 are dates without dashes. As seconds, they would lie
-         * before or after all records. */
-        bool lacks_dashes = span_find(text, '.') % 4 == 0;
+        /* 2026, 202611, 20261120 and 202611202140 are dates without dashes. As seconds, they would
+         * lie before or after all records. */
+        size_t digits = span_find(text, '.');
+        bool lacks_dashes = digits % 4 == 0 || digits == 6;
         return (!lacks_dashes && date_read_seconds(text, ret_us)) || date_read(text, ret_us);
     }
     uint64_t ago_ms = 0;

@@ -4,7 +4,6 @@
 #include <ctype.h>
 
 #include "common/base/base64.h"
-#include "common/base/causes.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
@@ -112,6 +111,73 @@ void record_json_write(struct buf *out, uint64_t offset, uint64_t ts_us,
     record_json_end(out, record->key, record->raw, record->payload);
 }
 
+/* Append the fields NAME_base64 and NAME. At least one of them is empty. */
+static void put_both_forms(struct buf *out, const char *name, struct span bytes)
+{
+    bool is_text = utf8_is_valid(bytes);
+    buf_append_byte(out, '"');
+    buf_append_text(out, name);
+    buf_append(out, LITERAL("_base64\": \""));
+    if (!is_text) {
+        base64_encode(out, bytes);
+    }
+    buf_append(out, LITERAL("\", \""));
+    buf_append_text(out, name);
+    buf_append(out, LITERAL("\": "));
+    json_quoted(out, is_text ? bytes : LITERAL(""));
+}
+
+static void put_optional(struct buf *out, struct span label, bool is_present, uint64_t number)
+{
+    buf_append(out, label);
+    if (is_present) {
+        json_unsigned(out, number);
+    } else {
+        buf_append(out, LITERAL("-1"));
+    }
+}
+
+static void put_flag(struct buf *out, struct span label, bool flag)
+{
+    buf_append(out, label);
+    buf_append(out, flag ? LITERAL("true") : LITERAL("false"));
+}
+
+static void put_full_headers(struct buf *out, struct span raw, const struct batch_record *extras)
+{
+    struct span name;
+    struct span value;
+    buf_append(out, LITERAL(", \"headers\": ["));
+    for (bool first = true; batch_header_next(&raw, &name, &value) == 1; first = false) {
+        buf_append_text(out, first ? "{\"name\": " : ", {\"name\": ");
+        json_quoted(out, name); /* a stored name is always text */
+        buf_append(out, LITERAL(", "));
+        put_both_forms(out, "value", value);
+        put_flag(out, LITERAL(", \"is_null\": "), value.size == 0 && !is_kept_empty(value, extras));
+        buf_append_byte(out, '}');
+    }
+    buf_append(out, LITERAL("], "));
+}
+
+void record_json_end_full(struct buf *out, struct span raw, struct span id, struct span key,
+                          struct span payload)
+{
+    struct batch_record extras = batch_extras(raw);
+    put_both_forms(out, "id", id);
+    buf_append(out, LITERAL(", "));
+    put_both_forms(out, "key", key);
+    put_flag(out, LITERAL(", \"has_empty_key\": "), is_kept_empty(key_of(raw), &extras));
+    put_optional(out, LITERAL(", \"event_ms\": "), extras.has_event_ms, extras.event_ms);
+    put_optional(out, LITERAL(", \"ttl_ms\": "), extras.has_ttl_ms, extras.ttl_ms);
+    buf_append(out, LITERAL(", \"priority\": "));
+    json_unsigned(out, extras.priority);
+    put_flag(out, LITERAL(", \"is_null\": "), extras.is_null);
+    put_flag(out, LITERAL(", \"replaces\": "), extras.replaces);
+    put_full_headers(out, raw, &extras);
+    put_both_forms(out, "payload", payload);
+    buf_append(out, LITERAL("}\n"));
+}
+
 /* --- reading --- */
 
 struct reading {
@@ -129,20 +195,80 @@ static bool take_null(struct parser *self)
     return is_null;
 }
 
-/* Take a text. null is no value. */
+/* Skip a value, and return its JSON. */
+static struct span take_json(struct parser *self)
+{
+    parser_space(self);
+    const uint8_t *start = self->at;
+    parser_skip(self);
+    return span_make(start, (size_t) (self->at - start));
+}
+
+/* Parse a whole number from 0. pandas writes 5.0 in a column that has gaps. Above 2^53, such a
+ * number may have been rounded, so it is refused. */
+static bool read_whole(struct span json, uint64_t *ret_number)
+{
+    size_t point = span_find(json, '.');
+    uint64_t number = 0;
+    uint64_t fraction = 0;
+    if (str_to_u64(span_make(json.data, point), &number) != 0) {
+        return false;
+    }
+    if (point != json.size && (str_to_u64(span_after(json, point + 1), &fraction) != 0 ||
+                               fraction != 0 || number >= UINT64_C(1) << 53)) {
+        return false;
+    }
+    *ret_number = number;
+    return true;
+}
+
+/* Take a whole number. Returns false for null and -1, which both mean that there is none. */
+static bool take_optional(struct parser *self, const char *problem, uint64_t *ret_number)
+{
+    if (take_null(self)) {
+        return false;
+    }
+    struct span json = take_json(self);
+    uint64_t below = 0;
+    if (span_begins_with(json, LITERAL("-")) && read_whole(span_after(json, 1), &below) &&
+        below == 1) {
+        return false;
+    }
+    return read_whole(json, ret_number) || parser_fail(self, problem);
+}
+
+/* Take true or false; null leaves *flag as it is. pandas writes 1.0 and 0.0 in a column that has
+ * gaps. */
+static void take_flag(struct parser *self, const char *problem, bool *flag)
+{
+    if (take_null(self)) {
+        return;
+    }
+    struct span json = take_json(self);
+    uint64_t number = span_is(json, "true");
+    if (number == 0 && !span_is(json, "false") && (!read_whole(json, &number) || number > 1)) {
+        (void) parser_fail(self, problem);
+    }
+    *flag = number == 1;
+}
+
+/* Take a text. null is no value. An empty text does not replace a value, because a line with all
+ * fields has both NAME and NAME_base64. */
 static bool take_value(struct parser *self, bool is_base64, struct span *ret_value)
 {
     if (take_null(self)) {
         return true;
     }
-    if (ret_value->data != NULL) {
-        return parser_fail(self, "it has a field twice, or a header with both name and key");
-    }
     if (self->at < self->end && *self->at != '"') {
-        return parser_fail(self, PHRASE_BAD_PAYLOAD ", id, key and headers must be texts");
+        return parser_fail(self, RECORD_JSON_NO_TEXT);
     }
     struct text value = is_base64 ? parser_base64(self) : parser_text(self);
-    *ret_value = (struct span){value.data, value.size};
+    if (ret_value->size == 0) {
+        *ret_value = (struct span){value.data, value.size};
+    } else if (value.size != 0) {
+        return parser_fail(self, "it has a field twice, a field and its _base64 form, or a header "
+                                 "with both name and key");
+    }
     return true;
 }
 
@@ -165,7 +291,7 @@ static bool take_field(struct parser *self, struct text field, const char *name,
 
 static void skip_field(struct reading *self, struct text field, bool is_of_header)
 {
-    static const char *const given[] = {"offset", "ts_us", "attempt", "epoch"};
+    static const char *const given[] = {"offset", "attempt", "epoch"};
     struct span name = span_make(field.data, field.size);
     bool is_known = take_null(&self->parser); /* nothing is lost */
     if (!is_known) {
@@ -183,29 +309,19 @@ static void skip_field(struct reading *self, struct text field, bool is_of_heade
 static bool take_extra(struct parser *self, struct text field, struct batch_record *extras)
 {
     struct span name = span_make(field.data, field.size);
-    bool is_time = span_is(name, "event_ms");
-    bool is_ttl = span_is(name, "ttl_ms");
-    bool is_null = span_is(name, "is_null");
-    if (!is_time && !is_ttl && !is_null && !span_is(name, "replaces")) {
-        return false;
-    }
-    if (take_null(self)) {
-        return true;
-    }
-    const uint8_t *start = self->at;
-    parser_skip(self);
-    struct span value = text_trim(span_make(start, (size_t) (self->at - start)));
-    if (is_time) {
-        extras->has_event_ms = str_to_u64(value, &extras->event_ms) == 0 ||
-                               parser_fail(self, "event_ms must be a whole number from 0");
-    } else if (is_ttl) {
-        extras->has_ttl_ms = str_to_u64(value, &extras->ttl_ms) == 0 ||
-                             parser_fail(self, "ttl_ms must be a whole number from 0");
-    } else if (span_is(value, "true") || span_is(value, "false")) {
-        *(is_null ? &extras->is_null : &extras->replaces) = span_is(value, "true");
+    if (span_is(name, "event_ms")) {
+        extras->has_event_ms = take_optional(
+            self, "event_ms must be a whole number of milliseconds since 1970, or -1 for none",
+            &extras->event_ms);
+    } else if (span_is(name, "ttl_ms")) {
+        extras->has_ttl_ms = take_optional(
+            self, "ttl_ms must be a whole number of milliseconds, or -1 for none", &extras->ttl_ms);
+    } else if (span_is(name, "is_null")) {
+        take_flag(self, "is_null must be true or false", &extras->is_null);
+    } else if (span_is(name, "replaces")) {
+        take_flag(self, "replaces must be true or false", &extras->replaces);
     } else {
-        (void) parser_fail(self, is_null ? "is_null must be true or false"
-                                         : "replaces must be true or false");
+        return false;
     }
     return true;
 }
@@ -222,7 +338,7 @@ static bool take_priority(struct parser *self, struct text field, struct batch_r
     if (self->at < self->end && isdigit(*self->at)) { /* a text can be skipped only once */
         parser_skip(&after);
     }
-    if (str_to_u64(text_trim(span_make(self->at, (size_t) (after.at - self->at))), &number) != 0 ||
+    if (!read_whole(span_make(self->at, (size_t) (after.at - self->at)), &number) ||
         number > UINT8_MAX) {
         return false;
     }
@@ -239,8 +355,9 @@ static void take_header(struct reading *reading, struct record_json_header *head
     bool is_object = parser_take(self, '{');
     for (bool first = true; is_object && parser_next_field(self, first, &field); first = false) {
         if (span_is(span_make(field.data, field.size), "is_null")) {
-            struct batch_record extras = {.is_null = true};
-            header->is_not_null = take_extra(self, field, &extras) && !extras.is_null;
+            bool is_null = true;
+            take_flag(self, "is_null must be true or false", &is_null);
+            header->is_not_null = !is_null;
         } else if (!take_field(self, field, "name", &header->name) &&
                    !take_field(self, field, "key", &header->name) &&
                    !take_field(self, field, "value", &header->value)) {
@@ -285,7 +402,11 @@ static void take_headers(struct reading *reading, struct record_json_header *hea
         *ret_count = take_header_fields(reading, headers);
         return;
     }
-    if (!parser_expect(self, '[') || parser_take(self, ']')) {
+    if (!parser_take(self, '[')) {
+        (void) parser_fail(self, "headers must be a list or an object");
+        return;
+    }
+    if (parser_take(self, ']')) {
         return;
     }
     do {
@@ -299,6 +420,18 @@ static void take_headers(struct reading *reading, struct record_json_header *hea
     *ret_count = count;
 }
 
+static void take_partition(struct reading *reading, struct span name, struct record_json *record)
+{
+    if (take_null(&reading->parser)) {
+        return;
+    }
+    record->has_partition = read_whole(take_json(&reading->parser), &record->partition);
+    record->has_bad_partition = !record->has_partition;
+    if (reading->parser.problem == NULL) {
+        reading->unknown(reading->ud, name, false);
+    }
+}
+
 static void take_record(struct parser *from, struct record_json_header *headers, size_t headers_max,
                         struct record_json *ret_record, record_json_unknown_fn *unknown, void *ud)
 {
@@ -306,22 +439,36 @@ static void take_record(struct parser *from, struct record_json_header *headers,
     struct parser *parser = &reading.parser;
     struct record_json record = {.headers = headers};
     struct text field;
+    bool keeps_empty_key = true; /* in a line without has_empty_key, "" is an empty key */
+    bool has_payload_text = false;
+    bool needs_payload_text = false; /* an empty payload_base64 is only an unused field */
     for (bool first = true; parser_next_field(parser, first, &field); first = false) {
-        if (span_is(span_make(field.data, field.size), "headers")) {
+        struct span name = span_make(field.data, field.size);
+        if (span_is(name, "headers")) {
             take_headers(&reading, headers, &record.header_count);
+        } else if (span_is(name, "payload")) {
+            needs_payload_text = true;
+            has_payload_text = !take_null(parser) && take_value(parser, false, &record.payload);
+        } else if (span_is(name, "ts_us")) {
+            (void) read_whole(take_json(parser), &record.ts_us); /* most callers ignore the time */
+        } else if (span_is(name, "partition")) {
+            take_partition(&reading, name, &record);
+        } else if (span_is(name, "has_empty_key")) {
+            take_flag(parser, "has_empty_key must be true or false", &keeps_empty_key);
+            needs_payload_text = true; /* the line is from an export */
         } else if (!take_field(parser, field, "payload", &record.payload) &&
                    !take_field(parser, field, "id", &record.id) &&
                    !take_field(parser, field, "key", &record.key) &&
                    !take_extra(parser, field, &record.extras) &&
                    !take_priority(parser, field, &record.extras)) {
-            const uint8_t *start = parser->at;
             skip_field(&reading, field, false);
-            if (span_is(span_make(field.data, field.size), "partition") &&
-                parser->problem == NULL) {
-                struct span value = text_trim(span_make(start, (size_t) (parser->at - start)));
-                record.has_partition = str_to_u64(value, &record.partition) == 0;
-            }
         }
+    }
+    if (record.key.size == 0 && !keeps_empty_key) {
+        record.key = (struct span){0};
+    }
+    if (record.payload.size == 0 && needs_payload_text && !has_payload_text) {
+        record.payload = (struct span){0};
     }
     if (record.extras.is_null && record.payload.size != 0) {
         (void) parser_fail(parser, "with is_null, the " PHRASE_BAD_PAYLOAD " must be empty");

@@ -1,5 +1,6 @@
-/* record_json: a record as a line of JSON, as `stream export` writes it and `stream import` reads
- * it. Bytes that are not UTF-8 are written in base64, in a field whose name ends with _base64. */
+/* record_json: writes and reads a record as a line of JSON. A line has either the fields that its
+ * record uses, or all fields. Bytes that are not UTF-8 are written in base64, in a field whose name
+ * ends with _base64. */
 #ifndef COMMON_SHOW_RECORD_JSON_H
 #define COMMON_SHOW_RECORD_JSON_H
 
@@ -8,11 +9,12 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/causes.h"
 #include "common/base/json_reader.h"
 #include "common/base/span.h"
 #include "common/wire/batch.h"
 
-/* Append the whole line. */
+/* Append the whole line, with the fields that the record uses. */
 void record_json_write(struct buf *out, uint64_t offset, uint64_t ts_us,
                        const struct batch_record *record);
 /* Append its parts: the beginning, up to a comma; a field, without a comma; the last fields and the
@@ -20,12 +22,18 @@ void record_json_write(struct buf *out, uint64_t offset, uint64_t ts_us,
 void record_json_begin(struct buf *out, uint64_t offset, uint64_t ts_us);
 void record_json_field(struct buf *out, const char *name, struct span bytes);
 void record_json_end(struct buf *out, struct span key, struct span raw, struct span payload);
+/* Append the rest of a line with all fields, after record_json_begin. `raw` is the Record. An
+ * unused field is "", [], false, 0 or -1. It is never null, because tools such as DuckDB infer the
+ * type of a column from the first lines. */
+void record_json_end_full(struct buf *out, struct span raw, struct span id, struct span key,
+                          struct span payload);
 
 enum { RECORD_JSON_HEADERS_MAX = 32 };
 
 #define RECORD_JSON_NO_OBJECT                                                                      \
     "each line must be one JSON object. jq -c . makes that from indented JSON, and jq -c '.[]' "   \
     "from a list"
+#define RECORD_JSON_NO_TEXT PHRASE_BAD_PAYLOAD ", id, key and headers must be texts"
 
 struct record_json_header {
     struct span name;
@@ -41,7 +49,9 @@ struct record_json {
     size_t header_count;
     struct batch_record extras; /* only what batch_extras reads */
     bool has_partition;         /* it is not stored, so it also counts as an unknown field */
+    bool has_bad_partition;     /* the field is neither null nor a whole number */
     uint64_t partition;
+    uint64_t ts_us; /* 0: absent, or no whole number */
 };
 
 /* Gets the name of a field that is left out. */

@@ -75,7 +75,7 @@ def records() -> None:
     ask("POST", RECORDS + "?key=a%0Ab", body=b"\xff\x00").json()
     ask("POST", RECORDS).json()
     exported = ask("GET", RECORDS)
-    assert exported.body.decode() == ctl("stream", "export", "orders")
+    assert exported.body.decode() == ctl("read", "orders", "-o", "json")
     first, second, third = exported.records()
     assert first["key"] == "k\u00e4" and first["headers"] == [{"name": "Trace", "value": 'a"b'}]
     assert (second["key"], second["payload_base64"], third["payload"]) == ("a\nb", "/wA=", "")

@@ -307,7 +307,7 @@ def payloads_are_searched_and_downloaded(page: Browser, cluster: Cluster) -> Non
     page.click("Download the payload")
     for file in folder / "jobs.jsonl", folder / "payload-5100":
         assert until(lambda: file.exists() and file.stat().st_size > 0), file
-    exported = cluster.ctl("stream", "export", "jobs").splitlines()
+    exported = cluster.ctl("read", "jobs", "-o", "json").splitlines()
     saved = (folder / "jobs.jsonl").read_text().splitlines()
     assert [*map(json.loads, saved)] == [json.loads(one) for one in exported if "Needle" in one]
     assert (folder / "payload-5100").read_text() == "a Needle 5100"

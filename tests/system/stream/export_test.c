@@ -58,8 +58,9 @@ TEST_WITHIN(an_import_takes_records_that_only_other_protocols_can_publish, 60)
             "printf '{\"payload\": \"%1500000s\"}\\n'; printf '{\"headers\": ['; "
             "printf '{\"name\": \"%s\", \"value\": \"\"}, ' {1..99}; "
             "printf '{\"name\": \"h\", \"value\": \"%20000s\"}], \"payload\": \"\"}\\n'; } > odd; "
-            "$A stream import a odd; "
-            "$A stream export a | cut -d ' ' -f 5- | cmp - <(cut -c 2- odd)"),
+            "$A stream import a odd; $A stream ensure again; "
+            "$A stream export a | $A stream import again; for s in a again; do "
+            "$A read $s -o json | cut -d ' ' -f 5- | cmp - <(cut -c 2- odd); done"),
         OK);
     ck_assert_int_ne(SHELL("$A stream ensure b --record-max 1000; $A stream import b $D/odd"), OK);
     ck_assert(process_complained(&said, "the stream's record_max_bytes"));
@@ -94,6 +95,29 @@ TEST_WITHIN(an_interrupted_export_or_import_says_how_to_continue, 60)
                            "eval \"$(sed -n \"s|.*after them: adminctl|$A|p\" said)\" && "
                            "cmp <($A read a) <($A read -- -c)"),
                      OK);
+}
+
+TEST_WITHIN(an_export_has_only_the_chosen_keys_also_when_it_is_continued, 60)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process said CLOSED_BY(process_release) = {0};
+    ck_assert_int_eq(
+        SHELL("set -eo pipefail; cd $D; $A stream ensure a; $A stream ensure t --partitions 3; "
+              "printf '%s\\n' eu.a:1 us.a:2 eu.b:3 eu.a:4 us.b:5 > in; "
+              "for s in a t; do $A pub $s -K : < in; done; "
+              "is() { test \"$($A stream export \"${@:2}\" | sed 's/.*\"payload\": \"//' | "
+              "sort | tr -dc 0-9)\" = \"$1\"; }; "
+              "for s in a t; do is 134 $s --filter 'eu.*'; is 14 $s --key eu.a; "
+              "is '' $s --key none; done; is 13 a --filter 'eu.*' --to 4"),
+        OK);
+    ck_assert_int_eq(SHELL("$A stream export a --key ''"), USAGE);
+    ck_assert_int_eq(
+        SHELL("set -e; cd $D; $A stream ensure big; seq 9000 | sed 's/.*\\(.\\)/k.\\1:&/' | "
+              "$A pub big -K :; chosen=(big --filter 'k.1,k.2' --to 8000); "
+              "(ulimit -f 100; trap '' XFSZ; $A stream export \"${chosen[@]}\" file 2> said) && "
+              "false; eval \"$(sed -n \"s|.*To continue: adminctl|$A|p\" said)\"; "
+              "$A stream export \"${chosen[@]}\" | cmp - file.incomplete-*"),
+        OK);
 }
 
 TEST_WITHIN(an_import_stores_each_line_once_though_logd_is_killed, 90)

@@ -47,7 +47,7 @@ TEST(event_times_and_null_records_survive_every_copy)
               "$A pipe a -g p --to piped -n 3; "
               "$A group ensure a d --dlq dead --dlq-max-age 1ms; "
               "$A consume a -g d & $A read dead --follow -n 3 > /dev/null; kill $!; wait; "
-              "for s in a imported restored piped dead; do $A stream export $s | "
+              "for s in a imported restored piped dead; do $A read $s -o json | "
               "grep -o '\"event_ms\": [0-9]*\\|\"is_null\": true\\|\"payload\": \"x*\"' | "
               "tr -d '\" \\n' | grep -x "
               "event_ms:0payload:event_ms:1700000000123is_null:truepayload:payload:x; "

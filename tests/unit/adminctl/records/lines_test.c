@@ -30,6 +30,32 @@ static void expect_end(struct lines *lines)
     ck_assert_int_eq(lines_next(lines, &line), 0);
 }
 
+TEST(lines_that_all_end_with_a_carriage_return_are_refused)
+{
+    static const struct {
+        const char *input, *delimiter;
+        int result;
+        bool is_noted;
+    } cases[] = {
+        {"a\rb\r", "\n", ERR_USAGE, true}, {"a\rb\r\n", "\n", 1, true}, {"a\r\nb", "\n", 1, false},
+        {"a\r", "\n", 1, false},           {"a\rb\r", "\r", 1, false},  {"a\rb\r", "", 1, false},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        int ends[2];
+        struct lines lines;
+        struct span line;
+        ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
+        give(ends[1], cases[i].input);
+        ck_assert_int_eq(close(ends[1]), 0);
+        lines_init(&lines, ends[0]);
+        lines.delimiter = span_of(cases[i].delimiter);
+        ck_assert_int_eq(lines_next(&lines, &line), cases[i].result);
+        ck_assert_int_eq(lines.has_lone_returns, cases[i].is_noted);
+        lines_release(&lines);
+        ck_assert_int_eq(close(ends[0]), 0);
+    }
+}
+
 TEST(a_line_is_there_before_the_next_one_is_written)
 {
     int ends[2];

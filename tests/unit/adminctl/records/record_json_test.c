@@ -16,6 +16,11 @@ static void expect_bytes(struct span got, struct span wanted)
     ck_assert(span_equal(got, wanted));
 }
 
+#define RECORD_OF(record)                                                                          \
+    .offset = 7, .payload = {(record).payload.data, (record).payload.size},                        \
+    .id = {(record).id.data, (record).id.size}, .key = {(record).key.data, (record).key.size},     \
+    .raw = {(record).raw.data, (record).raw.size}
+
 static unsigned unknown_count;
 
 static void on_unknown(void *ud, struct span field, bool is_of_header)
@@ -78,12 +83,11 @@ TEST(every_record_is_read_as_it_was_written)
         batch_append(&batch, payload, id, key, buf_span(&encoded));
         struct span rest = buf_span(&batch);
         ck_assert_int_eq(batch_next(&rest, &record), 1);
-        format_record(&line, NULL,
-                      &(struct rg_record){.offset = 7,
-                                          .payload = {payload.data, payload.size},
-                                          .id = {id.data, id.size},
-                                          .key = {key.data, key.size},
-                                          .raw = {record.raw.data, record.raw.size}});
+        if (round % 2 == 0) {
+            format_record(&line, NULL, &(struct rg_record){RECORD_OF(record)});
+        } else {
+            format_exported(&line, &(struct rg_record){RECORD_OF(record)}, NULL);
+        }
 
         const char *problem =
             record_json_read(line.data, line.size, &room, &message, on_unknown, NULL);
@@ -100,6 +104,74 @@ TEST(every_record_is_read_as_it_was_written)
             expect_bytes(message.headers[i].value, values[i]);
         }
     }
+}
+
+/* Import a line, and append its export. Returns the encoded record in `batch`. */
+static void export_again(const char *text, struct buf *batch, struct buf *line)
+{
+    LOCAL_BUF(copy);
+    struct record_json message;
+    struct batch_record record;
+    const char *problem = read_text(&copy, text, &message);
+    ck_assert_msg(problem == NULL, "%s: %s", text, problem);
+    record_json_encode(&message, batch);
+    struct span rest = buf_span(batch);
+    ck_assert_int_eq(batch_next(&rest, &record), 1);
+    format_exported(line, &(struct rg_record){RECORD_OF(record)}, NULL);
+}
+
+TEST(an_exported_line_has_the_unused_fields_with_their_types)
+{
+    LOCAL_BUF(batch);
+    LOCAL_BUF(line);
+    export_again("{\"payload\": \"a\"}", &batch, &line);
+    ck_assert_str_eq(buf_text(&line),
+                     "{\"offset\": 7, \"ts_us\": 0, \"id_base64\": \"\", \"id\": \"\", "
+                     "\"key_base64\": \"\", \"key\": \"\", \"has_empty_key\": false, "
+                     "\"event_ms\": -1, \"ttl_ms\": -1, \"priority\": 0, \"is_null\": false, "
+                     "\"replaces\": false, \"headers\": [], \"payload_base64\": \"\", "
+                     "\"payload\": \"a\"}\n");
+}
+
+TEST(an_exported_line_tells_absent_values_from_empty_ones)
+{
+    static const char *const lines[] = {
+        "{\"payload\": \"\"}",
+        "{\"is_null\": true}",
+        "{\"event_ms\": 0, \"payload\": \"\"}",
+        "{\"event_ms\": 0, \"key\": \"\", \"payload\": \"\"}",
+        "{\"ttl_ms\": 0, \"replaces\": true, \"priority\": 9, \"payload\": \"\"}",
+        "{\"event_ms\": 1, \"headers\": {\"a\": null}, \"payload\": \"\"}",
+        ("{\"event_ms\": 1, \"headers\": [{\"name\": \"a\", \"value\": \"\", \"is_null\": false}], "
+         "\"payload\": \"\"}"),
+    };
+    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+        LOCAL_BUF(first);
+        LOCAL_BUF(second);
+        LOCAL_BUF(exported);
+        LOCAL_BUF(again);
+        export_again(lines[i], &first, &exported);
+        export_again(buf_text(&exported), &second, &again);
+        ck_assert_msg(span_equal(buf_span(&first), buf_span(&second)), "%s", lines[i]);
+    }
+}
+
+TEST(whole_numbers_and_flags_may_have_a_point)
+{
+    LOCAL_BUF(copy);
+    struct record_json message;
+    const char *problem =
+        read_text(&copy,
+                  "{\"ts_us\":1798000000000001.0,\"partition\":2.0,\"event_ms\":1798000000000.0,"
+                  "\"ttl_ms\":-1.0,\"priority\":5.00,\"is_null\":0.0,\"replaces\":1.0,"
+                  "\"payload\":\"a\"}",
+                  &message);
+    ck_assert_msg(problem == NULL, "%s", problem);
+    ck_assert_uint_eq(message.ts_us, 1798000000000001);
+    ck_assert(message.has_partition && message.partition == 2);
+    ck_assert(message.extras.has_event_ms && message.extras.event_ms == 1798000000000);
+    ck_assert_uint_eq(message.extras.priority, 5);
+    ck_assert(!message.extras.has_ttl_ms && !message.extras.is_null && message.extras.replaces);
 }
 
 TEST(json_of_other_programs_is_read)
@@ -157,6 +229,18 @@ TEST(what_is_no_record_is_refused_with_the_reason)
         {"{\"headers\": [{\"Key\": \"a\"}], \"payload\": \"a\"}", "a header has no name"},
         {"{\"headers\": [[\"a\", \"b\"]], \"payload\": \"a\"}", "a header has no name"},
         {"{}", "no payload"},
+        {"{\"has_empty_key\": false, \"payload_base64\": \"\"}", "no payload"},
+        {"{\"payload_base64\": \"\", \"payload\": null}", "no payload"},
+        {"{\"payload_base64\": \"/w==\", \"payload\": \"a\"}", "its _base64 form"},
+        {"{\"payload\": {\"a\": 1}}", "cast the column to VARCHAR"},
+        {"{\"event_ms\": 1.5, \"payload\": \"a\"}", "event_ms must be a whole number"},
+        {"{\"event_ms\": NaN, \"payload\": \"a\"}", "event_ms must be a whole number"},
+        {"{\"event_ms\": \"2026-01-01\", \"payload\": \"a\"}", "milliseconds since 1970"},
+        {"{\"ttl_ms\": 9007199254740992.0, \"payload\": \"a\"}", "ttl_ms must be a whole number"},
+        {"{\"ttl_ms\": -2, \"payload\": \"a\"}", "ttl_ms must be a whole number"},
+        {"{\"is_null\": 2}", "true or false"},
+        {"{\"partition\": \"1\", \"payload\": \"a\"}", "partition must be a whole number"},
+        {"{\"headers\": \"[]\", \"payload\": \"a\"}", "headers must be a list"},
         {"{\"payload\": 5}", "must be texts"},
         {"{\"payload\": \"a", "cut off"},
         {"{\"payload\": \"f\xfcr\"}", "not UTF-8: convert it with `iconv"},
