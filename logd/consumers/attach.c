@@ -6,6 +6,7 @@
 #include "common/wire/mode.h"
 #include "common/wire/stamp.h"
 #include "logd/consumers/body.h"
+#include "logd/readers/last_matches.h"
 #include "logd/consumers/bypassed.h"
 #include "logd/group/counts.h"
 #include "logd/base/kinds.h"
@@ -252,8 +253,25 @@ int groups_propose_config(struct groups *self, uint64_t group_id, struct span na
     return group_propose(self, &wish, 0, &index);
 }
 
-int groups_start_floor(struct groups *self, const struct start *start, enum start_gap on_gap,
-                       uint64_t *ret_floor)
+/* The floor before the last `count` records below `end` that match the filter. */
+static int floor_of_last_matches(struct stream *stream, struct span filter, uint64_t count,
+                                 uint64_t end, uint64_t *ret_floor)
+{
+    enum { CALLS_MAX = 64 }; /* other requests wait meanwhile */
+    struct search search
+        __attribute__((cleanup(search_release))) = {.filter = key_filter_new(filter)};
+    struct last_matches last = last_matches_begin(count, end);
+    struct range damaged;
+    int error = ERR_INCOMPLETE;
+    for (unsigned calls = 0; error == ERR_INCOMPLETE && calls < CALLS_MAX; calls++) {
+        error = last_matches_find(&last, stream, &search, &damaged);
+    }
+    *ret_floor = (last.offset != 0 ? last.offset : end) - 1;
+    return error == ERR_INCOMPLETE || error == ERR_AGAIN ? ERR_OVERLOADED : error;
+}
+
+int groups_start_floor(struct groups *self, const struct start *start, struct span spec,
+                       enum start_gap on_gap, uint64_t *ret_floor)
 {
     /* A reader of uncommitted records may name an offset beyond the stable one. */
     uint64_t end = start->at == START_OFFSET && start->offset >= stream_first_offset(self->stream)
@@ -261,6 +279,10 @@ int groups_start_floor(struct groups *self, const struct start *start, enum star
                        : stream_stable_offset(self->stream);
     if (start->at == START_LAST_N && table_is_scanning(self->stream)) {
         return ERR_OVERLOADED;
+    }
+    struct span filter = group_spec_view(spec).filter;
+    if (start->at == START_LAST_N && filter.size != 0) {
+        return floor_of_last_matches(self->stream, filter, start->offset, end, ret_floor);
     }
     if (start->at == START_LAST_N && removal_hidden(self->stream)->total != 0) {
         *ret_floor = removal_newest(self->stream, end, start->offset) - 1;
@@ -301,7 +323,7 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
         }
         error = start.at == START_DEFAULT ? start_of_spec(wish->ask.spec, &start) : 0;
         if (error == 0) {
-            error = groups_start_floor(self, &start, wish->ask.on_gap, &floor);
+            error = groups_start_floor(self, &start, wish->ask.spec, wish->ask.on_gap, &floor);
         }
         if (error != 0) {
             return error;
@@ -389,7 +411,7 @@ static int attach_rewind(struct groups *self, const struct wish *wish, struct ho
     if (hosted == NULL) { /* if another request creates the group, this start would be ignored */
         return groups_is_opening(self, wish->ask.group_id) ? ERR_OVERLOADED : 0;
     }
-    int error = groups_start_floor(self, &wish->start, wish->ask.on_gap, &floor);
+    int error = groups_start_floor(self, &wish->start, wish->ask.spec, wish->ask.on_gap, &floor);
     if (error != 0) {
         return error;
     }

@@ -461,10 +461,10 @@ struct wish {
 /* Create the group, then carry out the LogGroupControl. If it returns 0, an answer will follow. */
 int groups_open(struct groups *self, const struct bus_message *message, const struct wish *wish,
                 const char **ret_detail);
-/* Get the floor of a group that begins at `start`. May return ERR_OUT_OF_RANGE, ERR_BAD_REQUEST,
- * ERR_CORRUPT or ERR_IO. */
-int groups_start_floor(struct groups *self, const struct start *start, enum start_gap on_gap,
-                       uint64_t *ret_floor);
+/* Get the floor of a group with this GroupSpec that begins at `start`. May return ERR_OUT_OF_RANGE,
+ * ERR_BAD_REQUEST, ERR_OVERLOADED, ERR_CORRUPT or ERR_IO. */
+int groups_start_floor(struct groups *self, const struct start *start, struct span spec,
+                       enum start_gap on_gap, uint64_t *ret_floor);
 /* Check the request without looking at the group. Returns 0, or the error with its detail. */
 int wish_check(const struct groups *self, const struct wish *wish, const char **ret_detail);
 /* Propose a group that begins at wish->start.offset. Errors as in stream_propose_control. */

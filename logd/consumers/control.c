@@ -77,7 +77,9 @@ int groups_seek(struct groups *self, struct hosted *hosted, uint64_t floor)
 static int control_seek(struct groups *self, struct hosted *hosted, const struct control *control)
 {
     uint64_t floor;
-    int error = groups_start_floor(self, &control->to, control->ask.on_gap, &floor);
+    int error =
+        groups_start_floor(self, &control->to, buf_span(&group_replicated(hosted->group)->spec),
+                           control->ask.on_gap, &floor);
     if (error != 0) {
         return error;
     }
@@ -430,7 +432,9 @@ int groups_check_position(struct groups *self, struct span position, uint64_t *r
     int error = position_read(position, &control, &wish);
     wish.finishes_work = groups_freeze_takes_commits(self, NULL);
     error = error == 0 ? wish_check(self, &wish, ret_detail) : error;
-    error = error == 0 ? groups_start_floor(self, &control.to, START_GAP_FIRST, &floor) : error;
+    error = error == 0
+                ? groups_start_floor(self, &control.to, wish.ask.spec, START_GAP_FIRST, &floor)
+                : error;
     const struct hosted *hosted = groups_find(self, wish.ask.group_id);
     *ret_floor = hosted != NULL ? group_replicated(hosted->group)->floor
                                 : stream_first_offset(self->stream) - 1;

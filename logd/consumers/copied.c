@@ -59,7 +59,7 @@ static int part_from_floor(struct groups *self, const struct source_group_view *
                                 WITH(settled, floor)));
     } else if (start_of_spec(spec, &start) == 0) {
         start.allow_future = true;
-        error = groups_start_floor(self, &start, START_GAP_FIRST, &floor);
+        error = groups_start_floor(self, &start, spec, START_GAP_FIRST, &floor);
     }
     VIEW_WRITE(&state, group_state, WITH(floor, floor));
     VIEW_WRITE(out, copied_group, .sum = hash_bytes(buf_span(&state), 0), .part = buf_span(&state));

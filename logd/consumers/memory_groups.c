@@ -73,7 +73,7 @@ static int memory_group_begin(struct groups *groups, const struct wish *wish, st
         error = start_of_spec(wish->ask.spec, &start);
     }
     if (error == 0) {
-        error = groups_start_floor(groups, &start, wish->ask.on_gap, &state->floor);
+        error = groups_start_floor(groups, &start, wish->ask.spec, wish->ask.on_gap, &state->floor);
     }
     state->delivered = state->floor;
     return error;

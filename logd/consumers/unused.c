@@ -75,7 +75,7 @@ static int unused_start(struct groups *self, const struct unused *unused, bool i
     }
     if (error == 0) {
         error = end >= stream_stable_offset(stream)
-                    ? groups_start_floor(self, &wish.start, START_GAP_FIRST, &floor)
+                    ? groups_start_floor(self, &wish.start, wish.ask.spec, START_GAP_FIRST, &floor)
                     : start_resolve(&wish.start, START_GAP_FIRST, stream_first_offset(stream), end,
                                     &floor);
     }

@@ -11,6 +11,7 @@
 #include "logd/stream/read_rate.h"
 #include "logd/readers/search.h"
 #include "logd/readers/sought_keys.h"
+#include "logd/readers/last_matches.h"
 #include "logd/readers/unsent.h"
 #include "logd/stream/table.h"
 
@@ -56,6 +57,8 @@ struct reader {
     bool waits_for_store; /* for an older record: see read_rate_read and stream_read */
     bool waits_for_keys;  /* see key_search_newest */
     struct search search;
+    struct last_matches last; /* while it goes on, `offset` is not the reader's start yet */
+    uint64_t last_end;        /* the reader begins here if that search finds nothing */
     struct wheel_timer timer;
 };
 
@@ -223,6 +226,26 @@ static bool has_gaps(const struct reader *reader)
             run.first - reader->offset < reader->records_max);
 }
 
+/* Move the reader to the last N matches. Returns 0, ERR_AGAIN if it must wait, or another error. */
+static int find_last_matches(struct reader *reader, uint64_t *ret_corrupt_last)
+{
+    struct stream *stream = reader->stream;
+    struct range damaged = {0};
+    int error = last_matches_find(&reader->last, stream, &reader->search, &damaged);
+    if (error == 0) {
+        uint64_t start = reader->last.offset != 0 ? reader->last.offset : reader->last_end;
+        reader->asked_offset = reader->offset = max_u64(start, stream->first_offset);
+        reader->is_from_first = false;
+    } else if (error == ERR_CORRUPT) {
+        reader->offset = damaged.first;
+        *ret_corrupt_last = damaged.last;
+    } else if (error == ERR_INCOMPLETE) {
+        logd_mark_dirty(stream->logd, stream);
+    }
+    reader->waits_for_keys = error == ERR_INCOMPLETE || error == ERR_OVERLOADED;
+    return reader->waits_for_keys ? ERR_AGAIN : error;
+}
+
 static bool read_answer_visible(struct reader *reader)
 {
     struct stream *stream = reader->stream;
@@ -240,7 +263,10 @@ static bool read_answer_visible(struct reader *reader)
         error = stream_find_time(stream, reader->from_ts_us, &reader->offset);
         reader->is_from_time = error == ERR_AGAIN;
     }
-    if (reader->offset < removal_forgotten_below(stream)) {
+    if (error == 0 && reader->last.wanted != 0) {
+        error = find_last_matches(reader, &corrupt_last);
+    }
+    if (reader->last.wanted == 0 && reader->offset < removal_forgotten_below(stream)) {
         reader->forgotten_below = removal_forgotten_below(stream);
     }
     error = error == 0 ? pass_removed(reader) : error;
@@ -466,6 +492,21 @@ static uint64_t read_bounded(uint64_t wanted, uint64_t absent, uint64_t most)
     return wanted == 0 ? absent : wanted < most ? wanted : most;
 }
 
+/* With a key or a filter, "the last N" counts the matches. */
+static void count_from_end(struct reader *reader, uint64_t count)
+{
+    const struct search *search = &reader->search;
+    if (count == 0 || search->only_counts || (search->key.size == 0 && search->filter == NULL)) {
+        return;
+    }
+    reader->offset = reader->stream->first_offset;
+    reader->is_from_first = true;
+    if (!search->last_per_key || search->key.size == 0) { /* otherwise at most one record matches */
+        reader->last_end = search_end(search, reader->stream);
+        reader->last = last_matches_begin(count, reader->last_end);
+    }
+}
+
 /* Takes the reader's search. Only the bus's credit limits the reads that lack room. */
 static void readers_wait(struct readers *self, struct reader *wanted, bool lacks_room)
 {
@@ -580,6 +621,7 @@ void readers_handle(const struct request *request)
         reader.is_relative = reader.is_from_first || reader.is_from_end ||
                              start.at == RAILGUN__START__AT__AT_TIMESTAMP;
         reader.from_ts_us = start.ts_us;
+        count_from_end(&reader, reader.is_from_end ? start.offset : 0);
         refusal.error = reader.is_from_time ? 0 : refusal.error;
     }
     if (refusal.error != 0) {

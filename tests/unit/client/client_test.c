@@ -279,7 +279,7 @@ TEST(the_client_changes_to_another_server_on_goaway)
     struct fake *other = fake_new();
     struct rg_client *client = NULL;
     char text[128];
-    (void) snprintf(text, sizeof(text), "%s,%s", one->address, other->address);
+    (void) snprintf(text, sizeof(text), "%s,%s?order=listed", one->address, other->address);
     ck_assert_int_eq(rg_connect(text, NULL, &client), 0);
     ck_assert_str_eq(rg_server_address(client), one->address);
     fake_lock(one);
@@ -299,7 +299,7 @@ TEST(goaway_waits_for_open_answers)
     struct fake *other = fake_new();
     struct rg_client *client = NULL;
     char text[128];
-    (void) snprintf(text, sizeof(text), "%s,%s", one->address, other->address);
+    (void) snprintf(text, sizeof(text), "%s,%s?order=listed", one->address, other->address);
     ck_assert_int_eq(rg_connect(text, NULL, &client), 0);
     fake_handle(one, BODY(PUBLISH), say_nothing);
     struct rg_message message = {.payload = {"x", 1}};

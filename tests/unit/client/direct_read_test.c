@@ -148,7 +148,8 @@ TEST(a_writer_that_has_just_been_busy_obeys_goaway_without_another_call)
     struct rg_client *client = NULL;
     char addresses[128];
     FAKE_SET(one, heartbeat_ms, options.heartbeat_ms);
-    (void) snprintf(addresses, sizeof(addresses), "%s,%s", one->address, other->address);
+    (void) snprintf(addresses, sizeof(addresses), "%s,%s?order=listed", one->address,
+                    other->address);
     ck_assert_int_eq(rg_connect(addresses, &options, &client), 0);
     publish_many(client);
     fake_send(one, 0, 0, BODY(GO_AWAY), (struct span){0});

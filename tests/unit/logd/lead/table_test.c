@@ -590,8 +590,10 @@ TEST(table_that_is_full_takes_only_what_does_not_enlarge_it)
     ends(put("a-~!"), 0);
     int error = 1;
     struct slice batch CLOSED_BY(slice_release) = batch_of("b c");
-    append_outputs(led()->logd->append, led(), &(struct forwarded){{{1}}, 1}, 1, false, &batch,
-                   output_done, &error);
+    append_outputs(
+        led()->logd->append, led(),
+        &(struct forward_view){.sender = span_of("sixteen bytes id"), .first = 1, .last = 1},
+        &batch, output_done, &error);
     rig_settle();
     ck_assert_int_eq(error, 0);
     FINDS(ALL, "6 7 8");

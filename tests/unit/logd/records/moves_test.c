@@ -110,7 +110,7 @@ static void move_by_outbox(struct world *self, struct queue *from, struct queue 
                                                  .next_offset = to->live.end,
                                                  .uploaded = to->stored.end,
                                                  .keeps = is_round && self->keeps},
-                         &entry);
+                         ENTRY_ACKS__FORWARDED, &entry);
     apply(from, &entry);
 }
 
@@ -140,7 +140,8 @@ static void ask_target(struct world *self, struct queue *from, const struct queu
     uint64_t uploaded = to->is_deleted ? UINT64_MAX : to->stored.end;
     LOCAL_BUF(entry);
     if (target != NULL && outbox_awaited_end(target) <= uploaded) {
-        outbox_append_stored(target, &(struct outbox_stored){.uploaded = uploaded}, &entry);
+        outbox_append_stored(target, &(struct outbox_stored){.uploaded = uploaded},
+                             ENTRY_ACKS__FORWARDED, &entry);
         apply(from, &entry);
     }
 }

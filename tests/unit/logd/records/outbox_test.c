@@ -52,7 +52,7 @@ static void store(struct box *self, uint64_t floor, uint64_t next_offset, uint64
     add(self, floor);
     outbox_append_stored(outbox_find(&self->outbox, TARGET),
                          &(struct outbox_stored){self->index, next_offset, uploaded, false, false},
-                         &entry);
+                         ENTRY_ACKS__FORWARDED, &entry);
     outbox_apply_forwarded(&self->outbox, buf_span(&entry));
 }
 
