@@ -15,6 +15,7 @@ enum {
     SHUFFLE_MS = 64,
     SPREAD_MS_MIN = 2000, /* see spread_ms */
     SPREAD_MS_MAX = 10000,
+    SPREAD_MS_IN_ORDER = 250,
     SPREAD_PER_LASTED = 8,
     SPREAD_PER_TOLERANCE = 32,
     TOLERANCE_MS_MIN = 25,
@@ -115,10 +116,19 @@ bool suspects_is_unproven(const struct group *self, uint64_t offset)
     return history_at(self, offset, &(uint64_t){offset}).is_unproven;
 }
 
+static bool keeps_order(const struct group *self)
+{
+    return self->keys != NULL || exclusive_is_strict(self);
+}
+
 /* Return over which time the next start of a suspect is spread. That time is much longer than the
- * difference up to which two crashes count as equally soon. */
+ * difference up to which two crashes count as equally soon. It is short in a group that keeps an
+ * order, because other messages may wait behind the suspect. */
 static uint64_t spread_ms(const struct group *self, struct history history)
 {
+    if (keeps_order(self)) {
+        return min_u64(SPREAD_MS_IN_ORDER, self->state.limits.isolate_ms / 2);
+    }
     return min_u64(max_u64(SPREAD_PER_LASTED * history.lasted_ms, SPREAD_MS_MIN),
                    min_u64(self->state.limits.isolate_ms / 2, SPREAD_MS_MAX));
 }

@@ -6,11 +6,15 @@
 
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
+#include "logd/group/exclusive.h"
 #include "logd/group/keys.h"
 #include "tests/unit/logd/group/queue.h"
 
 enum { JOBS = 48, KEYS = 20, MEMBERS = 4, GROUPS = 3, STEPS_MAX = 400000 };
 enum { LONG_MS = 3 * ISOLATE_MS, CRASHES_TO_FIND = 20 };
+enum {
+    MOMENT_MS = 500 + 250
+}; /* the wait before a dead letter, and the random start of a suspect */
 
 #define HOLDS(condition, what)                                                                     \
     do {                                                                                           \
@@ -56,6 +60,7 @@ struct world {
     bool varies;         /* a bad job crashes after another time in each attempt */
     uint64_t pause_ms;   /* between two publishes */
     uint64_t held_up_ms; /* so long, a job has waited beside a free place without a crash */
+    uint64_t idle_ms;    /* so long, a job has been ready beside a worker without any job */
     struct spec spec;
     bool is_watched[JOBS + 1]; /* as its last Deliver has said */
     bool is_bad[JOBS + 1];
@@ -95,6 +100,7 @@ static void deliver_all(struct world *self)
             part.first = page.is_again ? run.first : part.first;
             worker->queue[worker->queued++] = part.first;
             self->is_watched[part.first] = group_page_is_watched(&page);
+            self->idle_ms = 0;
             self->held_up_ms =
                 group_page_isolate_ms(self->group, &page) != 0 ? self->held_up_ms : 0;
             (void) group_delivered(self->group, &part, 1, 1);
@@ -105,7 +111,7 @@ static void deliver_all(struct world *self)
 static void lose_process(struct world *self, size_t index)
 {
     size_t first = index - index % self->members_of_process;
-    self->held_up_ms = 0;
+    self->held_up_ms = self->idle_ms = 0;
     for (size_t i = first; i < first + self->members_of_process && i < self->members; i++) {
         struct worker *worker = &self->workers[i];
         if (self->is_lease) {
@@ -224,6 +230,23 @@ static void check_places(struct world *self)
     }
 }
 
+/* In a group that keeps an order, other jobs wait behind a suspect. So no suspect may wait there
+ * while a worker has nothing to do, except for a moment after a crash. */
+static void check_order(struct world *self)
+{
+    bool is_idle = false;
+    for (const struct worker *each = self->workers; each < self->workers + MEMBERS; each++) {
+        is_idle |= each->is_here && !each->is_busy && each->at_work + each->queued == 0 &&
+                   each->member.credit_messages != 0 &&
+                   (self->spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ||
+                    group_member_is_active(self->group, &each->member));
+    }
+    struct group_numbers numbers = group_numbers(self->group);
+    self->idle_ms = is_idle && numbers.ready != 0 ? self->idle_ms + STEP_MS : 0;
+    HOLDS(self->idle_ms <= MOMENT_MS + 2 * STEP_MS,
+          "a suspect and its key wait beside an idle worker");
+}
+
 static void step(struct world *self)
 {
     for (size_t i = 0; i < self->members; i++) {
@@ -242,6 +265,7 @@ static void step(struct world *self)
     commit(self->group);
     deliver_all(self);
     check_places(self);
+    check_order(self);
     for (size_t i = 0; i < self->members; i++) {
         if (self->workers[i].is_here) {
             work(self, i);
