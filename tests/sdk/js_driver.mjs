@@ -84,6 +84,12 @@ const streamOperations = (client) => ({
     return { first_offset: Number(info.firstOffset), next_offset: Number(info.nextOffset) };
   },
   delete_stream: (it) => client().stream(it.stream).delete(),
+  async purge(it) {
+    await client().stream(it.stream).purge({ keep: it.keep });
+  },
+  async seek(it) {
+    await client().stream(it.stream).seekGroup(it.group, startOf(it.start));
+  },
   delete_group: (it) => client().stream(it.stream).deleteGroup(it.group),
   async publish(it) {
     const { payload, ...options } = { ...newRecord(it.message), ...conditions(it) };

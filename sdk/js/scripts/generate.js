@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 /** @typedef {{name: string, type: string, number: number, list: boolean, doc: string}} Field */
 
 // Frames for operators and gateways, which the library never sends.
-const UNUSED = /^(cluster|access|verify|restore|settle|watch|events|lock|pending|dedup|dead_l)/;
+const UNUSED = /^(cluster|access|verify|restore|settle|watch|events|lock|pending|dedup)/;
 // These 64-bit fields are `bigint`. The others are counts, sizes and times, which fit a `number`.
 const BIG = new RegExp("offset$|epoch|identity|_kept$|^forgotten_below$|"
   + "^(first|last|floor|up_to|before|shipped|behind|member|producer|skips|token)$");

@@ -8,8 +8,9 @@ import type { ConnectOptions } from "./session.js";
 export * from "./index.js";
 
 /**
- * Connects to the first node that answers. `server` is a URL ("https://host:7470"),
+ * Connects to one of the nodes. `server` is a URL ("https://host:7470"),
  * "host:port[,host:port...]" or a connection string ("railgun://..."). Default: the page's site.
+ * The hosts are tried in a random order, unless `server` has the option `order=listed`.
  * With `ca=` it is encrypted, but the browser decides whether it trusts the certificate.
  */
 export async function connect(server?: string, options: ConnectOptions = {}): Promise<Client> {

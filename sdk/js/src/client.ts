@@ -2,20 +2,23 @@
 // The object that `connect` returns.
 import type { Data } from "./codec.js";
 import {
-  Code, RailgunError, abortable, checkHandler, checkName, checkOptions, onlySignal, positive,
-  usage,
+  Code, RailgunError, abortable, checkName, checkOptions, onlySignal, positive, usage,
 } from "./errors.js";
 import type * as wire from "./generated/wire.js";
+import { type RunOptions, checkRun } from "./jobs.js";
 import type { Platform } from "./link.js";
 import { addressText } from "./login.js";
 import { Publisher } from "./publisher.js";
 import { type Abortable, type ConnectOptions, Session } from "./session.js";
-import { type Opening, type RunOptions, opening } from "./source.js";
+import { type Opening, opening } from "./source.js";
 import { type EnsureOptions, Stream, type StreamSpec, ensure } from "./stream.js";
+import { type Responder, type SubscribeOptions, Subscription } from "./subscription.js";
 import {
-  type PostOptions, Replies, type RequestOptions, type Responder, type SubscribeOptions,
-  Subscription, type TopicMessage, send,
+  type PostOptions, Replies, type RequestOptions, type TopicMessage, send,
 } from "./topics.js";
+
+export interface ExchangeSpec
+  extends wire.ExchangeSpec, Pick<EnsureOptions, "version" | "ensure" | "signal"> {}
 
 const REQUEST_OPTIONS = { exchange: 1, key: 1, headers: 1, timeoutMs: 1, signal: 1 } as const;
 
@@ -67,7 +70,11 @@ export class Client implements AsyncDisposable {
   }
 
   /** Each exchange has its own topics. */
-  async ensureExchange(name: string, spec: wire.ExchangeSpec & EnsureOptions = {}) {
+  async ensureExchange(name: string, spec: ExchangeSpec = {}) {
+    const { allPartitions, allowDataLoss } = spec as EnsureOptions;
+    if (allPartitions || allowDataLoss) {
+      throw usage("allPartitions and allowDataLoss are options of streams and groups");
+    }
     return ensure(this.#session, spec, (exchange) => ({ kind: "exchange", name, exchange }));
   }
 
@@ -108,17 +115,17 @@ export class Client implements AsyncDisposable {
 
   /**
    * Subscribes, and answers requests in the background with what the handler returns, up to 64 at a
-   * time. An exception fails its request. The client's `onError` gets it, and the reason if the
-   * server ends the subscription. To stop without losing a request, await `drain` of the result.
+   * time. An exception or a timeout fails its request. The client's `onError` gets that error, and
+   * the reason if the server ends the subscription. To stop without losing a request, await `drain`
+   * of the result.
    */
   async respond(
     matchers: string | string[], handler: Responder, options: SubscribeOptions & RunOptions = {},
   ): Promise<Subscription> {
-    checkHandler(handler);
-    const { concurrency: wanted, ...others } = options;
-    const concurrency = positive("concurrency", wanted, 64);
+    const { concurrency = 64, timeoutMs, ...others } = options;
+    checkRun(handler, { concurrency, timeoutMs });
     const subscription = await this.subscribe(matchers, others);
-    subscription.run(handler, { concurrency }).catch((error: unknown) => {
+    subscription.run(handler, { concurrency, timeoutMs }).catch((error: unknown) => {
       if (!options.signal?.aborted) this.#session.report(error);
     });
     return subscription;

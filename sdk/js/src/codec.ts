@@ -22,6 +22,19 @@ export const uintSize = (value: number): number => Math.ceil((32 - Math.clz32(va
 const isArrayBuffer = (value: unknown): value is ArrayBuffer =>
   (value as ArrayBuffer | undefined)?.[Symbol.toStringTag] === "ArrayBuffer";
 
+/** Returns a view of the bytes, or a string's UTF-8. `what` names the value in the error. */
+export function bytesOf(value: unknown, what: string): Uint8Array {
+  if (value instanceof Uint8Array) return value;
+  if (typeof value === "string") return encoder.encode(value);
+  if (isArrayBuffer(value)) return new Uint8Array(value);
+  if (!ArrayBuffer.isView(value)) throw usage(`${what} must be a string or bytes`);
+  return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+}
+
+export function isEmpty(data: Data | null): boolean {
+  return typeof data === "string" ? data === "" : data === null || data.byteLength === 0;
+}
+
 export class Writer {
   bytes = new Uint8Array(64);
   size = 0;
@@ -67,11 +80,7 @@ export class Writer {
 
   data(number: number, value: unknown, what: string): void {
     if (typeof value === "string") return this.#text(number, value);
-    let bytes: Uint8Array;
-    if (value instanceof Uint8Array) bytes = value;
-    else if (isArrayBuffer(value)) bytes = new Uint8Array(value);
-    else if (!ArrayBuffer.isView(value)) throw usage(`${what} must be a string or bytes`);
-    else bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+    const bytes = bytesOf(value, what);
     this.uint(number * 8 + BYTES);
     this.uint(bytes.length);
     this.reserve(bytes.length);

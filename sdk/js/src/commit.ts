@@ -1,7 +1,8 @@
 // Sends the transactions of one consumer in order. Must never send one twice. After a failure it
 // nacks the messages, because the server lets the consumer keep them.
-import { Writer } from "./codec.js";
-import { Code, RailgunError, checkName, checkOptions, usage } from "./errors.js";
+import { type IfOffset, recordsOfAppend } from "./append.js";
+import { type Data, Writer, encode } from "./codec.js";
+import { Code, RailgunError, checkName, checkOptions, tooOld, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { type Message, rangesOf } from "./message.js";
@@ -21,6 +22,18 @@ export interface CancelTimer {
   stream: string;
   cancel: string;
 }
+
+/**
+ * Among the outputs: records for one key, as in `Stream.append`. A commit may have one append, and
+ * no other output to that stream. After a conflict, the commit's messages come again at once.
+ */
+export interface Append extends IfOffset {
+  stream: string;
+  key: Data;
+  records: Iterable<Data | NewRecord>;
+}
+
+export type AnyOutput = Output | CancelTimer | Append;
 
 interface Owner {
   /** Sends earlier acknowledgements. Returns nothing unless the consumer is attached. */
@@ -49,25 +62,74 @@ const TAKEN_BACK: number[] = [
   Code.STALE_DELIVERY, Code.NOT_DELIVERED, Code.CHANNEL, Code.TIMEOUT, Code.CLOSED,
 ];
 
+/** The errors of commits whose append has found its key at another offset. */
+const conflicts = new WeakSet<object>();
+
+export const isConflict = (error: unknown): boolean => conflicts.has(error as object);
+
 function nackAfter(error: RailgunError): wire.Nack {
   const isFenced = error.code === Code.FENCED && error.details.output === undefined;
-  if (isFenced || TAKEN_BACK.includes(error.code)) return { delayMs: 0, noCount: true };
+  if (isFenced || error.code === Code.WRONG_OFFSET || TAKEN_BACK.includes(error.code)) {
+    return { delayMs: 0, noCount: true };
+  }
   if (error.temporary || error.code === Code.QUOTA) return { delayMs: 1000, noCount: true };
   return { reason: `the commit failed: ${error.codeName}` };
 }
 
 /** The usual remedy of these errors is to repeat the call. */
 function withAdvice(error: RailgunError): RailgunError {
-  if (!error.outcomeUnknown && !error.temporary) return error;
+  const hasConflict = error.code === Code.WRONG_OFFSET;
+  if (!error.outcomeUnknown && !error.temporary && !hasConflict) return error;
   const outcome = error.outcomeUnknown ? "either the transaction has happened or its" : "its";
-  return new RailgunError(error.code, error.cause, error.details,
+  const advised = new RailgunError(error.code, error.cause, error.details,
     `never repeat a commit: take the next message; ${outcome} messages come again`);
+  if (hasConflict) conflicts.add(advised);
+  return advised;
 }
 
 /** Gives back the messages of a commit that cannot be sent, so that nothing acknowledges them. */
 export function refuse(messages: Message[], error: unknown): void {
   const { delayMs, noCount, reason } = nackAfter(error instanceof RailgunError ? error : usage(""));
   for (const message of messages) message.nack({ delayMs, uncounted: noCount, reason });
+}
+
+function wireAppend(append: Append): wire.Output {
+  checkOptions(append, { stream: 1, key: 1, ifOffset: 1, records: 1 }, "append's field");
+  const out = new Writer();
+  for (const record of recordsOfAppend(append.key, append.records, append)) {
+    encodeRecord(out, record.payload, record);
+  }
+  const head = { stream: checkName("stream", append.stream), keyOffset: append.ifOffset as bigint };
+  encode(new Writer(), "Output", head); // checks the offset
+  return { ...head, batch: out.view() };
+}
+
+/** Collects the records of each stream in one output. An append comes first. */
+function wireOutputs(session: Session, records: Iterable<AnyOutput>): wire.Output[] {
+  if (!records?.[Symbol.iterator]) throw usage("the outputs must be [{ stream, payload }, ...]");
+  const batches = new Map<string, Writer>();
+  const appends: wire.Output[] = [];
+  for (const record of records as Iterable<Output & CancelTimer & Append>) {
+    if (record.records != null) {
+      appends.push(wireAppend(record));
+      continue;
+    }
+    const isTimer = record.timer != null || record.cancel != null;
+    if (record.cancel == null) checkOptions<Output>(record, OUTPUT_FIELDS, "output's field");
+    else checkOptions<CancelTimer>(record, { stream: 1, cancel: 1 }, "output's field");
+    checkPriority(record);
+    const stream = isTimer ? tableOf(checkName("stream", record.stream)) : record.stream;
+    if (!batches.has(stream)) batches.set(checkName("stream", stream), new Writer());
+    const out = batches.get(stream)!;
+    if (!isTimer) encodeRecord(out, record.payload, record);
+    else if (record.timer) encodeTimer(session, out, record.payload, record, record.timer);
+    else encodeCancel(out, record.cancel);
+  }
+  if (appends.length > 1) throw usage("a commit may have only one append");
+  if (appends.some(({ stream }) => batches.has(stream!))) {
+    throw usage("a commit may have no other output to the stream of its append");
+  }
+  return [...appends, ...[...batches].map(([stream, batch]) => ({ stream, batch: batch.view() }))];
 }
 
 export class Committer {
@@ -89,23 +151,9 @@ export class Committer {
   }
 
   /** `messages` are sorted. */
-  commit(messages: Message[], records: Iterable<Output | CancelTimer>): Promise<void> {
-    if (!records?.[Symbol.iterator]) throw usage("the outputs must be [{ stream, payload }, ...]");
-    const batches = new Map<string, Writer>();
-    for (const record of records as Iterable<Output & CancelTimer>) {
-      const isTimer = record.timer != null || record.cancel != null;
-      if (record.cancel == null) checkOptions<Output>(record, OUTPUT_FIELDS, "output's field");
-      else checkOptions<CancelTimer>(record, { stream: 1, cancel: 1 }, "output's field");
-      checkPriority(record);
-      const stream = isTimer ? tableOf(checkName("stream", record.stream)) : record.stream;
-      if (!batches.has(stream)) batches.set(checkName("stream", stream), new Writer());
-      const out = batches.get(stream)!;
-      if (!isTimer) encodeRecord(out, record.payload, record);
-      else if (record.timer) encodeTimer(this.session, out, record.payload, record, record.timer);
-      else encodeCancel(out, record.cancel);
-    }
-    const outputs = [...batches].map(([stream, batch]) => ({ stream, batch: batch.view() }));
-    const size = outputs.reduce((sum, { stream, batch }) => sum + stream.length + batch.length + 16,
+  commit(messages: Message[], records: Iterable<AnyOutput>): Promise<void> {
+    const outputs = wireOutputs(this.session, records);
+    const size = outputs.reduce((sum, it) => sum + it.stream!.length + it.batch!.length + 32,
       64 + 24 * rangesOf(messages).length);
     const held = messages.filter((message) => message.state === "held");
     const deadline = this.session.clock.deadline(this.session.timeoutMs);
@@ -140,6 +188,8 @@ export class Committer {
       else if (this.session.clock.now >= commit.deadline) error = this.session.notSent();
       else if (commit.size > Math.min(frameMax, hello.publishWindow || Infinity)) {
         error = new RailgunError(Code.TOO_LARGE, "the outputs are larger than the server's frames");
+      } else if (commit.outputs[0]?.keyOffset !== undefined && !hello.takesAppends) {
+        error = tooOld("append in a commit");
       } else if (this.#sent >= SENT_MAX || !route.link.fitsWindow(commit.size)) break;
       this.#queue.delete(commit);
       if (error) commit.settle(error);

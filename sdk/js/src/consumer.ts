@@ -3,22 +3,23 @@
 import { Busy } from "./busy.js";
 import { Channel } from "./channel.js";
 import { TICK_MS } from "./clock.js";
-import { type CancelTimer, Committer, type Output, refuse } from "./commit.js";
+import { type AnyOutput, Committer, isConflict, refuse } from "./commit.js";
 import { Deadlines } from "./deadlines.js";
 import {
-  Code, RailgunError, checkHandler, checkName, checkOptions, errorOf, notify, positive, usage,
+  Code, RailgunError, checkName, checkOptions, errorOf, notify, positive, reasonOf, tooOld, usage,
 } from "./errors.js";
 import { farewell } from "./farewell.js";
 import type * as wire from "./generated/wire.js";
-import { type ConsumeOptions, type ConsumerEvent, type WorkOptions, wireMode } from "./group.js";
+import { type ConsumeOptions, type ConsumerEvent, wireMode } from "./group.js";
 import { ALL, Hand, RANGES_IN_FRAME } from "./hand.js";
 import { Activity, awaiters } from "./idle.js";
-import { Jobs } from "./jobs.js";
+import { Jobs, type RunOptions, checkRun } from "./jobs.js";
+import type { Link } from "./link.js";
 import { loopOver } from "./loop.js";
 import { Message, type NackOptions, byOffset, positionOf } from "./message.js";
 import { Patience, drainLimitMs } from "./patience.js";
 import type { Publisher } from "./publisher.js";
-import { decodeBatch, wireStart } from "./records.js";
+import { checkStreamId, decodeBatch, wireStart } from "./records.js";
 import type { Session } from "./session.js";
 import type { NextOptions } from "./source.js";
 import { Standing } from "./standing.js";
@@ -52,13 +53,15 @@ export class Consumer extends Channel<Message> {
   readonly #window: Window;
   readonly #activity = new Activity();
   /** The calls of `run` that are under way. */
-  #runs: Jobs[] = [];
+  #runs: Jobs<Message>[] = [];
   readonly #busy = new Busy({
     send: (extend) => this.#extend(extend),
     hasHandlers: () => this.#runs.length > 0,
   });
   #group: string | undefined;
   #streamId: Uint8Array | undefined;
+  /** The group must move to the program's saved offset. That holds until the first delivery. */
+  #rewinds: boolean;
   #spec: wire.GroupSpec = {};
   readonly #standing = new Standing(() => this.session.platform.random());
   /** It is not attached, but may keep what the program has taken. "down" is not told yet. */
@@ -90,6 +93,8 @@ export class Consumer extends Channel<Message> {
     this.#stream = stream;
     this.#group = options.group === undefined ? undefined : checkName("group", options.group);
     this.#options = { ...options, ephemeral: options.ephemeral || !this.#group };
+    this.#streamId = checkStreamId(options.streamId);
+    this.#rewinds = this.#streamId !== undefined && wireStart(options.start)?.at === "offset";
     const adapts = options.prefetch === undefined && !options.onDemand;
     const { messages, bytes } = this.prefetch = {
       messages: positive("prefetch", options.prefetch, adapts ? WINDOW_MAX : 4096),
@@ -125,6 +130,11 @@ export class Consumer extends Channel<Message> {
     return this.#group ?? "";
   }
 
+  /** The ID of the stream, to save with an offset. A whole Kafka topic has none. */
+  get streamId(): Uint8Array | undefined {
+    return this.hand.isTopic ? undefined : this.#streamId;
+  }
+
   get #isStrict(): boolean {
     return this.#spec.mode === "exclusive" && this.#spec.order !== "relaxed";
   }
@@ -135,18 +145,23 @@ export class Consumer extends Channel<Message> {
    * Calls the handler for each message. Acknowledges it when the handler returns, and nacks
    * it if the handler throws; the client's `onError` gets the exception. Ends when the consumer
    * does, after the handlers. In an exclusive group with strict order, one handler runs at a time.
+   * A commit whose append has a conflict is no failure: the message comes again at once.
    * SIGTERM drains the consumer and then ends the process, unless the program listens for it.
    */
-  async run(handler: (message: Message) => unknown, options: WorkOptions = {}): Promise<void> {
-    checkHandler(handler);
-    checkOptions(options, { concurrency: 1, timeoutMs: 1 });
-    const places = this.#isStrict ? 1 : positive("concurrency", options.concurrency, 1);
-    const timeoutMs = positive("timeoutMs", options.timeoutMs, Infinity);
-    const jobs = new Jobs({
+  async run(handler: (message: Message) => unknown, options: RunOptions = {}): Promise<void> {
+    const { concurrency, timeoutMs } = checkRun(handler, options);
+    const places = this.#isStrict ? 1 : concurrency;
+    const jobs = new Jobs<Message>({
       jobName: this.#activity.jobName,
       next: () => super.next(),
       freed: () => this.changed(),
-      report: (error) => this.session.report(error),
+      mayBegin: (message) => message.state === "held",
+      succeeded: (message) => message.ack(),
+      failed: (message, error) => {
+        const isRetry = message.state !== "held" && isConflict(error); // the commit gives it back
+        message.nack({ reason: reasonOf(error) });
+        if (!isRetry && !message.isAbortedWith(error)) this.session.report(error);
+      },
       overdue: (message) => {
         this.#deadlines.fail([message], false);
         if (timeoutMs < Infinity) queueMicrotask(() => this.session.report(message.signal.reason));
@@ -457,13 +472,14 @@ export class Consumer extends Channel<Message> {
     const { mode, filter, priority, ephemeral, transactional, ...options } = this.#options;
     const hasSpec = mode !== undefined || filter !== undefined;
     const comeback = { ...this.#standing.comeback, ...this.hand.claim() };
-    const { resumes, isTopic } = this.hand;
+    const { isTopic } = this.hand, resumes = this.#rewinds ? [] : this.hand.resumes;
     const resume = isTopic && resumes.length > 0 ? resumes.map(Number) : undefined;
     return { consume: {
       stream: this.#stream, streamId: this.#streamId, group: this.#group,
       consumer: options.name ?? this.session.options.name,
       start: resume ? undefined : wireStart(resumes.at(0) ?? options.start), resume,
       onGap: resumes.length > 0 ? "first" : options.onGap, wholeTopic: true,
+      rewinds: this.#rewinds || undefined,
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined,
       strict: hasSpec && !this.wasAttached,
       comeback: this.wasAttached ? comeback : undefined,
@@ -474,7 +490,8 @@ export class Consumer extends Channel<Message> {
   }
 
   /** @internal */
-  protected attached({ consumeOk: ok = {} }: wire.Frame): void {
+  protected attached({ consumeOk: ok = {} }: wire.Frame, link: Link): void {
+    if (this.#rewinds && !link.hello.takesAppends) throw tooOld("move a group to a saved offset");
     const { priorities, rate = 0, ratePerMs = 0 } = this.#spec = ok.spec ?? {};
     const perMs = priorities ? 0 : rate / (ratePerMs || 1000);
     // In strict order, the credit also limits what the program may hold.
@@ -560,6 +577,7 @@ export class Consumer extends Channel<Message> {
   protected received({ deliver, groupEvent }: wire.Frame): void {
     if (groupEvent) this.#event(groupEvent);
     if (!deliver) return;
+    this.#rewinds = false;
     const messages = decodeBatch(deliver, () => new Message(this, this.number, deliver.epoch));
     if (this.queued + messages.length > this.prefetch.messages) {
       throw new RailgunError(Code.CREDIT_VIOLATION, "the server has delivered beyond its credit");
@@ -649,9 +667,7 @@ export class Consumer extends Channel<Message> {
    * Never repeat it: if it has not happened, the messages come again. In a Kafka topic, they
    * must be of one partition.
    */
-  async commit(
-    messages: Message | Iterable<Message>, outputs: Iterable<Output | CancelTimer> = [],
-  ) {
+  async commit(messages: Message | Iterable<Message>, outputs: Iterable<AnyOutput> = []) {
     const inputs = [...new Set(messages instanceof Message ? [messages] : messages)];
     try {
       if (!this.#options.transactional) throw usage("commit needs the option transactional");

@@ -4,6 +4,7 @@ import { type Clock, TICK_MS } from "./clock.js";
 import type * as wire from "./generated/wire.js";
 import type { ConsumerEvent } from "./group.js";
 import { type Hand, RANGES_IN_FRAME } from "./hand.js";
+import { TOO_LONG } from "./jobs.js";
 import { type Message, byOffset, rangesOf } from "./message.js";
 
 interface Owner {
@@ -11,8 +12,6 @@ interface Owner {
   send(extend: wire.Extend): void;
   tell(event: ConsumerEvent): void;
 }
-
-const TOO_LONG = "the handler took too long";
 
 export class Deadlines {
   #extendedAt = -Infinity;

@@ -60,6 +60,9 @@ export function errorOf(error: wire.Error): RailgunError {
 }
 
 export const usage = (cause: string) => new RailgunError(Code.USAGE, cause);
+/** For a request with a field that the server would ignore. */
+export const tooOld = (what: string) =>
+  new RailgunError(Code.UNSUPPORTED, `the server is too old to ${what}`, {}, "upgrade the server");
 export const malformed = (cause: string) => new RailgunError(Code.PROTOCOL, cause);
 
 export function checkName(what: string, name: string): string {
@@ -95,6 +98,13 @@ export function onlySignal(options: { signal?: AbortSignal } = {}): AbortSignal 
 }
 
 const listOf = (names: object) => Object.keys(names).join(", ");
+
+/** A string and bytes are iterable, too, but not meant so. */
+export function checkList<T>(records: T): T {
+  if (typeof records === "object" && records !== null && !ArrayBuffer.isView(records)
+    && (Symbol.iterator in records || Symbol.asyncIterator in records)) return records;
+  throw usage("records and offsets must be in an array or another iterable");
+}
 
 export function checkHandler(handler: unknown): void {
   if (typeof handler !== "function") throw usage("the handler must be a function");

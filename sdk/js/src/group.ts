@@ -3,7 +3,6 @@ import { usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Start } from "./records.js";
 import type { Abortable } from "./session.js";
-import type { RunOptions } from "./source.js";
 
 /**
  * - shared: the messages are divided among the members.
@@ -51,8 +50,15 @@ export interface ConsumeOptions extends Abortable {
   /** Of a new group. If an existing group has another mode or filter, the error is DIFFERS. */
   mode?: GroupMode;
   filter?: string;
-  /** Where a new group begins. */
+  /** Where a new group begins. With `streamId`, an offset also moves a group that exists. */
   start?: Start;
+  /**
+   * For a program that saves its position: the consumer's `streamId` that it saved, too. If the
+   * name belongs to another stream now, the error is STREAM_CHANGED. With an offset in `start`, the
+   * consumer misses nothing from that offset on: a group that has passed the offset moves back, and
+   * a group without other members also moves forward. OUT_OF_RANGE: the stream lacks that offset.
+   */
+  streamId?: Uint8Array;
   /** @deprecated `mode` and `filter` are always checked. */
   strict?: true;
   /** If `start` is before the first record. Default: the error OUT_OF_RANGE. */
@@ -80,12 +86,4 @@ export interface ConsumeOptions extends Abortable {
    */
   maxWorkMs?: number;
   onEvent?: (event: ConsumerEvent) => void;
-}
-
-export interface WorkOptions extends RunOptions {
-  /**
-   * A job that takes longer has failed: `message.signal` aborts, and the next job gets its place.
-   * Default: no limit.
-   */
-  timeoutMs?: number;
 }

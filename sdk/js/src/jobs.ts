@@ -1,16 +1,42 @@
-// Runs the handler of one call of `Consumer.run`. Owns its places: must never take a message
-// without a free one, or let a handler that has taken too long keep one.
+// Runs the handler of one call of `run`, for a consumer or a subscription. Owns its places: must
+// never take a message without a free place, or let a handler that has taken too long keep a place.
 import { TICK_MS } from "./clock.js";
-import { ignore, reasonOf } from "./errors.js";
-import type { Message } from "./message.js";
+import { checkHandler, checkOptions, ignore, positive } from "./errors.js";
 
-interface Owner {
-  jobName: string;
-  next(): Promise<Message | undefined>;
+export interface RunOptions {
+  /** How many calls of the handler may be under way. Default: 1. */
+  concurrency?: number;
+  /**
+   * A call that takes longer has failed: the message's `signal` aborts, and the next message gets
+   * its place. Default: no limit.
+   */
+  timeoutMs?: number;
+}
+
+interface Owner<T> {
+  /** The name of the jobs in stack traces: see idle.ts. */
+  jobName?: string;
+  next(): Promise<T | undefined>;
+  /** Asked right before the handler, because other code may have run since `next`. */
+  mayBegin(message: T): boolean;
   /** Another place is free while `next` is under way. */
-  freed(): void;
-  overdue(message: Message): void;
-  report(error: unknown): void;
+  freed?(): void;
+  /** These two are also called for a handler that ends after `overdue`. */
+  succeeded(message: T): void;
+  failed(message: T, error: unknown): void;
+  overdue(message: T): void;
+}
+
+export const TOO_LONG = "the handler took too long";
+
+/** Checks the arguments of `run`, and fills in the defaults. */
+export function checkRun(handler: unknown, options: RunOptions): Required<RunOptions> {
+  checkHandler(handler);
+  checkOptions(options, { concurrency: 1, timeoutMs: 1 });
+  return {
+    concurrency: positive("concurrency", options.concurrency, 1),
+    timeoutMs: positive("timeoutMs", options.timeoutMs, Infinity),
+  };
 }
 
 /** Returns the function that stops the timer. */
@@ -25,16 +51,16 @@ function startTimer(limitMs: number, expired: () => void): () => void {
   return () => clearTimeout(timer);
 }
 
-export class Jobs {
+export class Jobs<T> {
   running = 0;
   #isAbandoned = false;
   #wake: (() => void) | undefined;
 
   constructor(
-    private readonly owner: Owner, private readonly handler: (message: Message) => unknown,
+    private readonly owner: Owner<T>, private readonly handler: (message: T) => unknown,
     private readonly places: number, private readonly limitMs: number,
   ) {
-    Object.defineProperty(this.#job, "name", { value: owner.jobName }); // see idle.ts
+    if (owner.jobName) Object.defineProperty(this.#job, "name", { value: owner.jobName });
   }
 
   get free(): number {
@@ -45,7 +71,7 @@ export class Jobs {
   async run(): Promise<void> {
     try {
       for (let message; !this.#isAbandoned && (message = await this.owner.next());) {
-        if (message.state === "held") void this.#job(message);
+        if (this.owner.mayBegin(message)) void this.#job(message);
         if (this.free === 0) await this.#change();
       }
     } finally {
@@ -66,11 +92,11 @@ export class Jobs {
   #freePlace(): void {
     this.running--;
     if (this.#wake) this.#wake();
-    else this.owner.freed();
+    else this.owner.freed?.();
     this.#wake = undefined;
   }
 
-  readonly #job = async (message: Message): Promise<void> => {
+  readonly #job = async (message: T): Promise<void> => {
     const { handler, limitMs, owner } = this;
     let isLate = false;
     const stopTimer = limitMs === Infinity ? ignore : startTimer(limitMs, () => {
@@ -82,10 +108,9 @@ export class Jobs {
     try {
       const result = handler(message);
       if (result !== undefined) await (result as PromiseLike<unknown>);
-      message.ack();
+      owner.succeeded(message);
     } catch (error) {
-      message.nack({ reason: reasonOf(error) });
-      if (!message.isAbortedWith(error)) owner.report(error);
+      owner.failed(message, error);
     }
     stopTimer();
     if (!isLate) this.#freePlace();

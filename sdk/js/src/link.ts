@@ -5,6 +5,7 @@ import { FrameReader, Writer, encodeFrame } from "./codec.js";
 import { Code, RailgunError, errorOf, ignore, malformed } from "./errors.js";
 import type { Frame, Hello, HelloOk } from "./generated/wire.js";
 import { type Address, type Login, addressText } from "./login.js";
+import { ServerClock } from "./server_clock.js";
 
 export interface Transport {
   write(bytes: Uint8Array): void;
@@ -50,7 +51,17 @@ export interface LinkOwner {
   closed(link: Link, error: RailgunError): void;
 }
 
+interface OpenRequest {
+  done: Done;
+  deadline: number;
+  bytes: number;
+  /** By `performance.now()`. */
+  sentAt: number;
+}
+
 const FLUSH_BYTES = 64 << 10;
+/** If handlers keep the event loop busy, their replies must not wait until all have ended. */
+const FLUSH_MS = 5;
 const BACKLOG_MAX = 4 << 20;
 /** The server stops reading at 16,384 open requests. */
 const REQUESTS_MAX = 12288;
@@ -67,13 +78,15 @@ export class Link {
   /** The bytes that count in the window. */
   unanswered = 0;
   rate = Infinity;
+  readonly serverClock = new ServerClock(() => this.ask({ ping: {} }, Infinity, ignore));
   #rateFreeAt = 0;
   #isGreeted = false;
   #sentAt = performance.now();
+  #flushAt = 0;
   #lastCorr = 0;
   #out = new Writer();
   readonly #in = new FrameReader();
-  readonly #requests = new Map<number, { done: Done; deadline: number; bytes: number }>();
+  readonly #requests = new Map<number, OpenRequest>();
   readonly #transport: Transport;
   readonly #silences = new Map<object, number>();
 
@@ -102,9 +115,11 @@ export class Link {
   /** Throws if the frame is invalid or too large. */
   send(frame: Frame): void {
     if (this.error) return;
+    const isFirst = this.#out.size === 0;
     encodeFrame(this.#out, frame, this.frameMax);
     this.#sentAt = performance.now();
-    if (this.#out.size >= FLUSH_BYTES) this.flush();
+    if (isFirst) this.#flushAt = this.#sentAt + FLUSH_MS;
+    if (this.#out.size >= FLUSH_BYTES || this.#sentAt >= this.#flushAt) this.flush();
     else this.owner.clock.later(this.flush);
   }
 
@@ -137,8 +152,9 @@ export class Link {
   /** `bytes` count in the publish window. Returns the request's number. Throws as `send` does. */
   ask(frame: Frame, deadline: number, done: Done, bytes = 0): number {
     const corr = ++this.#lastCorr;
+    const sentAt = performance.now();
     this.send({ corr, ...frame });
-    this.#requests.set(corr, { done, deadline, bytes });
+    this.#requests.set(corr, { done, deadline, bytes, sentAt });
     this.unanswered += bytes;
     if (bytes > 0 && this.rate < Infinity) {
       this.#rateFreeAt = Math.max(this.#rateFreeAt, performance.now() - 200)
@@ -193,6 +209,7 @@ export class Link {
     }
     this.#isGreeted = true;
     this.hello = helloOk;
+    this.serverClock.observe(helloOk.clockMs);
     this.frameMax = this.#in.frameMax = Math.min(helloOk.frameMax || 8 << 20, 64 << 20);
     this.window = helloOk.publishWindow ?? this.frameMax;
     this.rate = helloOk.publishRate || Infinity;
@@ -201,6 +218,9 @@ export class Link {
 
   #take(frame: Frame, size: number): void {
     if (frame.ping) return this.send({ corr: frame.corr, pong: frame.ping });
+    if (frame.pong) {
+      this.serverClock.observe(frame.pong.clockMs, this.#requests.get(frame.corr ?? 0)?.sentAt);
+    }
     this.window = (frame.publishOk ?? frame.txnOk)?.publishWindow ?? this.window;
     if (frame.corr) {
       const request = this.#requests.get(frame.corr);

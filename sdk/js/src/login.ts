@@ -16,7 +16,11 @@ export interface Login {
   /** The pin of the cluster's authority, or "system". Absent: no encryption. */
   ca?: string;
   namespace?: string;
+  /** "listed": try the addresses in their order. Absent: in a random order. */
+  order?: "listed";
 }
+
+const IN_ORDER = "order=listed";
 
 export function addressText({ host, port }: Address): string {
   return port === 0 ? `unix:${host}` : `${host.includes(":") ? `[${host}]` : host}:${port}`;
@@ -39,10 +43,15 @@ function parseAddresses(text: string): Address[] {
   });
 }
 
+function parseList(text: string): Login {
+  if (!text.endsWith(`?${IN_ORDER}`)) return { addresses: parseAddresses(text) };
+  return { addresses: parseAddresses(text.slice(0, text.lastIndexOf("?"))), order: "listed" };
+}
+
 export function parseLogin(text: string): Login {
   const invalid = (why: string) => usage(`the connection string is not valid: ${why}`);
   if (text.length > 4096) throw invalid("it is too long");
-  if (!text.startsWith("railgun://")) return { addresses: parseAddresses(text) };
+  if (!text.startsWith("railgun://")) return parseList(text);
   if (/[^!-~]|%/.test(text)) throw invalid("it has a space or another character that needs none");
   const found = /^railgun:\/\/(?:([^@/?]+)@)?([^@/?]+)\/?(?:\?(.*))?$/.exec(text);
   if (!found) throw invalid("its form is railgun://TOKEN@HOST:PORT/?ca=PIN");
@@ -50,10 +59,18 @@ export function parseLogin(text: string): Login {
   for (const option of found[3] ? found[3].replace(/&$/, "").split("&") : []) {
     if (/^ca=(system|[a-z2-7]{52})$/.test(option)) login.ca = option.slice(3);
     else if (option.startsWith("ca=")) throw invalid("ca= is 52 letters and digits, or system");
-    else if (!option.startsWith("namespace=")) throw invalid("its options are ca= and namespace=");
-    else login.namespace = checkName("namespace", option.slice(10));
+    else if (option === IN_ORDER) login.order = "listed";
+    else if (/^namespace=/.test(option)) login.namespace = checkName("namespace", option.slice(10));
+    else throw invalid(`its options are ca=, namespace= and ${IN_ORDER}`);
   }
   return login;
+}
+
+/** The addresses in the order to try them. A random order spreads clients over the nodes. */
+export function orderOf({ addresses, order }: Login): Address[] {
+  if (order === "listed") return addresses;
+  return addresses.map((address) => ({ address, rank: Math.random() }))
+    .sort((a, b) => a.rank - b.rank).map(({ address }) => address);
 }
 
 export function isLoopback(host: string): boolean {

@@ -2,6 +2,7 @@
 import type { Consumer } from "./consumer.js";
 import { checkOptions } from "./errors.js";
 import type { OffsetRange } from "./generated/wire.js";
+import { type AbortName, LazySignal } from "./lazy_signal.js";
 import { StoredRecord } from "./records.js";
 
 export interface NackOptions {
@@ -28,8 +29,7 @@ export class Message extends StoredRecord {
   /** @internal */
   readonly channel: number;
   readonly #consumer: Consumer;
-  #controller: AbortController | undefined;
-  #aborted: [text: string, name: string] | undefined;
+  #signal: LazySignal | undefined;
 
   /** @internal */
   constructor(consumer: Consumer, channel: number, epoch: bigint | undefined) {
@@ -49,23 +49,17 @@ export class Message extends StoredRecord {
    * `fetch` and the like, so that the job does not go on beside its next attempt.
    */
   get signal(): AbortSignal {
-    if (!this.#controller) {
-      this.#controller = new AbortController();
-      if (this.#aborted) this.#controller.abort(new DOMException(...this.#aborted));
-    }
-    return this.#controller.signal;
+    return (this.#signal ??= new LazySignal()).signal;
   }
 
-  /** @internal The program's listeners are called later, and never within the library. */
-  abort(name: "TimeoutError" | "AbortError", text: string): void {
-    const why = this.#aborted ??= [text, name];
-    if (this.#controller) queueMicrotask(() => this.#controller!.abort(new DOMException(...why)));
+  /** @internal */
+  abort(name: AbortName, text: string): void {
+    (this.#signal ??= new LazySignal()).abort(name, text);
   }
 
   /** @internal Has the signal caused this exception? */
   isAbortedWith(error: unknown): boolean {
-    return this.#aborted !== undefined
-      && [error, (error as Error | undefined)?.cause].includes(this.signal.reason);
+    return this.#signal?.hasCaused(error) ?? false;
   }
 
   /** It is done. This is sent in the background; if it is lost, the message comes again. */

@@ -15,9 +15,10 @@ import { watchExceptions } from "./thrown.js";
 export * from "./index.js";
 
 /**
- * Connects to the first node that answers. `server` is "host:port[,host:port...]", a connection
- * string ("railgun://..."), or "file:PATH" of a file with one. Default: the environment variable
- * RAILGUN_SERVER, else this machine.
+ * Connects to one of the nodes. `server` is "host:port[,host:port...]", a connection string
+ * ("railgun://..."), or "file:PATH" of a file with one. Default: the environment variable
+ * RAILGUN_SERVER, else this machine. The hosts are tried in a random order, unless the list or the
+ * connection string has the option `order=listed`, as in "a,b?order=listed".
  */
 export async function connect(server?: string, options: ConnectOptions = {}): Promise<Client> {
   const text = server ?? (process.env.RAILGUN_SERVER || "127.0.0.1:7470");

@@ -21,10 +21,14 @@ export interface Conditions {
 export interface Published {
   /** Of the first record, or of its original if it is a duplicate. */
   offset: bigint;
+  /** The highest offset of the records. After an append, that is the key's offset. */
+  lastOffset: bigint;
   /** In a Kafka topic, that of the records' keys; otherwise 0. */
   partition: number;
   /** How many records were stored now. The others are duplicates. */
   count: number;
+  /** The stream had all these message IDs, so nothing was stored now. */
+  isDuplicate: boolean;
   timeUs: number;
 }
 
@@ -50,6 +54,18 @@ const AFTER_IDS: number[] = [Code.WRONG_OFFSET, Code.DEDUP_FULL, Code.DUPLICATE_
 const ANSWERS: number[] = [
   Code.WRONG_OFFSET, Code.DUPLICATE, Code.DUPLICATE_ID, Code.DUPLICATE_MISMATCH,
 ];
+
+/** The result of an atomic batch. Its exceptions are duplicates. */
+function publishedOf(ok: wire.PublishOk): Published {
+  const { baseOffset = 0n, count = 0, partition = 0, exceptions = [] } = ok;
+  const first = exceptions.find(({ record }) => !record);
+  const lastOffset = exceptions.reduce((highest, { offset = 0n }) =>
+    offset > highest ? offset : highest, count > 0 ? baseOffset + BigInt(count - 1) : 0n);
+  return {
+    offset: first?.offset ?? baseOffset, lastOffset, partition, count, isDuplicate: count === 0,
+    timeUs: first?.tsUs ?? ok.tsUs ?? 0,
+  };
+}
 
 class Batch {
   readonly records = new Writer();
@@ -293,14 +309,9 @@ export class Publisher implements Part {
     const refusal = ok.exceptions?.find(({ code }) => !ANSWERS.includes(code!));
     this.#tellFollowers(batch, refusal && errorOf(refusal));
     lane.deadline = this.session.clock.deadline(this.session.timeoutMs);
+    if (batch.head.atomic !== false) return settlers[0](publishedOf(ok));
     const exceptions = new Map(ok.exceptions?.map((result) => [result.record ?? 0, result]));
     let offset = ok.baseOffset ?? 0n;
-    if (batch.head.atomic !== false) {
-      const first = exceptions.get(0);
-      const timeUs = first?.tsUs ?? ok.tsUs ?? 0;
-      const { count = 0, partition = 0 } = ok;
-      return settlers[0]({ offset: first?.offset ?? offset, partition, count, timeUs });
-    }
     const { offsets } = ok; // if the records have gone to several partitions
     for (let i = 0, stored = 0; i < batch.count; i++) {
       const exception = exceptions.get(i);

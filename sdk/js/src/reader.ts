@@ -1,5 +1,5 @@
 // Reads a stream in pages, without a group. Stays with the stream that it has read first.
-import type { Data } from "./codec.js";
+import { type Data, isEmpty } from "./codec.js";
 import { Code, RailgunError, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import { type Start, StoredRecord, decodeBatch, supersedes, wireStart } from "./records.js";
@@ -25,10 +25,6 @@ const WAIT_MS = 1000;
 /** About thirty reads can wait in the server. One more would hold up the whole connection. */
 const WAITING_MAX = 24;
 const waiting = new WeakMap<Session, { count: number }>();
-
-export function isEmpty(data: Data | null): boolean {
-  return typeof data === "string" ? data === "" : data === null || data.byteLength === 0;
-}
 
 export async function readPage(session: Session, read: wire.Read, signal?: AbortSignal) {
   // The server would take it for any key.

@@ -1,5 +1,7 @@
 // Records as programs give and get them, and their batches. These are coded by hand, for speed.
-import { type Data, EMPTY, Reader, type Writer, decode, encode, textOf } from "./codec.js";
+import {
+  type Data, EMPTY, Reader, type Writer, bytesOf, decode, encode, textOf,
+} from "./codec.js";
 import { checkOptions, malformed, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 
@@ -45,6 +47,14 @@ export function wireStart(start: Start | undefined): wire.Start | undefined {
     return { at: "last_n", offset: start.last as unknown as bigint };
   }
   throw usage('start must be "first", "latest", an offset, a Date or { last: n }');
+}
+
+/** Returns a copy of an ID that the program has saved. The server would ignore an empty ID. */
+export function checkStreamId(streamId: Uint8Array | undefined): Uint8Array | undefined {
+  if (streamId === undefined) return undefined;
+  const bytes = bytesOf(streamId, "streamId");
+  if (bytes.length === 16) return Uint8Array.from(bytes);
+  throw usage("streamId must be the 16 bytes that a reader or consumer has as its streamId");
 }
 
 /** A spread record has only the bytes, so a `key`, `id` or `headers` there is the program's own. */
@@ -103,6 +113,13 @@ function hasPriority(options: RecordOptions | undefined): boolean {
 export function checkPriority(options: RecordOptions | undefined): void {
   if (options?.priority && !hasPriority(options)) {
     throw usage("a priority is a number from 0 to 255");
+  }
+}
+
+/** Refuses a second payload in the options. A received record may pass on its other fields. */
+export function checkPayload(data: Data, options: RecordOptions | undefined): void {
+  if (options && "payload" in options && options.payload !== data && !("rawHeaders" in options)) {
+    throw usage("the payload is the first argument, and no option");
   }
 }
 

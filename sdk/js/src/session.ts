@@ -6,7 +6,9 @@ import {
 } from "./errors.js";
 import type { Frame, Hello } from "./generated/wire.js";
 import { Link, type Platform } from "./link.js";
-import { type Address, type Login, addressText, checkTokenIsSafe, parseAddress } from "./login.js";
+import {
+  type Address, type Login, addressText, checkTokenIsSafe, orderOf, parseAddress,
+} from "./login.js";
 import { Scout } from "./scout.js";
 
 export interface Abortable {
@@ -122,7 +124,7 @@ export class Session {
     this.#connectMs = positive("connectTimeoutMs", options.connectTimeoutMs, 5000);
     this.#heartbeatMs = positive("heartbeatMs", options.heartbeatMs, 10000);
     this.#login = this.#readLogin();
-    this.addresses = this.#given = this.#login.addresses;
+    this.addresses = this.#given = orderOf(this.#login);
     this.clock = new Clock(platform.soon, () => this.#tick());
   }
 

@@ -1,16 +1,11 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 // What readers, consumers and subscriptions share: a queue from which the program takes items.
-import { checkOptions, ignore, onAbort, positive, usage } from "./errors.js";
+import { checkOptions, ignore, onAbort, usage } from "./errors.js";
 import type { Abortable, Session } from "./session.js";
 
 export interface NextOptions extends Abortable {
   /** Default: no limit. */
   timeoutMs?: number;
-}
-
-export interface RunOptions {
-  /** How many calls of the handler may be under way. Default: 1. */
-  concurrency?: number;
 }
 
 /** Await it to get the object, or use it in `for await` at once. */
@@ -172,16 +167,6 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
       next: () => this.next().then(result, fail),
       return: () => this.close().then(() => done),
     };
-  }
-
-  /** @internal Gives each item to `handle`, which must not throw. Closes this at the end. */
-  protected async work(handle: (item: T) => Promise<void>, options: RunOptions): Promise<void> {
-    const length = positive("concurrency", options.concurrency, 1);
-    const results = await Promise.allSettled(Array.from({ length }, async () => {
-      for (let item; (item = await this.next()) !== undefined;) await handle(item);
-    }));
-    await this.close();
-    for (const result of results) if (result.status === "rejected") throw result.reason;
   }
 
   /** Loops end. May be called more than once, and never fails. */

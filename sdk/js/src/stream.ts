@@ -1,20 +1,24 @@
 // All that a program does with one stream.
-import type { Data } from "./codec.js";
+import { type IfOffset, recordsOfAppend } from "./append.js";
+import { type Data, isEmpty } from "./codec.js";
 import { Consumer } from "./consumer.js";
 import {
-  Code, RailgunError, abortable, checkName, checkOptions, onlySignal, positive, usage,
+  type DeadLetter, type DeadLetterOptions, GroupControl, type Offsets, type ReleaseOptions,
+  type SeekOptions, scopeOf, wireRanges,
+} from "./control.js";
+import {
+  Code, RailgunError, abortable, checkList, checkName, checkOptions, onlySignal, positive, usage,
 } from "./errors.js";
 import { endFarewells } from "./farewell.js";
 import type * as wire from "./generated/wire.js";
 import {
   type ConsumeOptions, type GroupMode, type Priorities, wireMode, wirePriorities,
 } from "./group.js";
-import { Message } from "./message.js";
 import type { Conditions, Published, Publisher } from "./publisher.js";
-import { type ReadOptions, Reader, isEmpty, readPage } from "./reader.js";
+import { type ReadOptions, Reader, readPage } from "./reader.js";
 import {
-  type NewRecord, RECORD_FIELDS, type RecordOptions, type Start, type StoredRecord, checkPriority,
-  newRecord, supersedes, wireStart,
+  Content, type NewRecord, RECORD_FIELDS, type RecordOptions, type Start, type StoredRecord,
+  checkPayload, checkPriority, checkStreamId, newRecord, supersedes, wireStart,
 } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import { type Opening, opening } from "./source.js";
@@ -24,6 +28,18 @@ import {
 } from "./timers.js";
 
 export interface PublishOptions extends RecordOptions, Conditions, Abortable {}
+
+export interface AppendOptions extends IfOffset, Omit<Conditions, "expect">, Abortable {}
+
+/** The call resolves to a `Published`, which says whether the records were duplicates. */
+export interface Detailed {
+  detailed: true;
+}
+
+export interface HistoryOptions extends Pick<ReadOptions, "streamId" | "signal"> {
+  /** Only so many of the newest records. Default: all. */
+  last?: number;
+}
 
 export interface PutOptions extends Pick<RecordOptions, "id" | "headers">, Abortable {
   /**
@@ -37,7 +53,7 @@ export interface PutOptions extends Pick<RecordOptions, "id" | "headers">, Abort
 
 /** Give one of `offsets`, `key` and `filter`. */
 export interface RemoveOptions extends Abortable {
-  offsets?: (bigint | number | { first: bigint | number; last: bigint | number })[];
+  offsets?: Offsets;
   key?: Data;
   filter?: string;
   /** With a key or filter: only records below this offset. */
@@ -73,7 +89,17 @@ export interface DeleteOptions extends Abortable {
   allPartitions?: boolean;
 }
 
-const scopeOf = (allPartitions?: boolean) => allPartitions ? "scope_all" : "scope_topic";
+/** Give one of `before` and `keep`. */
+export interface PurgeOptions extends DeleteOptions {
+  /** The records from this offset on stay. */
+  before?: bigint | number;
+  /** So many of the newest records stay; 0: none. */
+  keep?: number;
+  /** Also forget the records' message IDs, so that the records can be published again. */
+  forgetIds?: boolean;
+  /** The name must still belong to this stream, else STREAM_CHANGED. */
+  streamId?: Uint8Array;
+}
 
 /** `what` makes the request from the fields that are not `EnsureOptions`. */
 export async function ensure<T extends EnsureOptions>(
@@ -86,10 +112,16 @@ export async function ensure<T extends EnsureOptions>(
 }
 
 /** A message that is given as the options passes on its key, ID and headers, but not its signal. */
-const signalOf = (options?: Abortable) => options instanceof Message ? undefined : options?.signal;
+const signalOf = (options?: Abortable) => options instanceof Content ? undefined : options?.signal;
+
+/** The server would take 0 for no limit. */
+function checkBefore(before: bigint | number | undefined): void {
+  if (before !== undefined && before < 1) throw usage("before is an offset, from 1");
+}
 
 const BATCH_OPTIONS = { expect: 1, fence: 1, streamId: 1, signal: 1 } as const;
 const PUBLISH_OPTIONS = { ...RECORD_FIELDS, ...BATCH_OPTIONS } as const;
+const SINGLE_OPTIONS = { ...PUBLISH_OPTIONS, detailed: 1 } as const;
 
 /** The name of a Kafka topic means all its partitions. */
 export class Stream {
@@ -116,19 +148,22 @@ export class Stream {
   /**
    * Resolves to the record's offset, or that of its original, when it is durable. The data
    * is copied at once. Records are stored in the order of the calls, and sent in batches. If you do
-   * not await each call, await `ready` between them.
+   * not await each call, await `ready` between them. With `detailed`, the record is sent by itself.
    *
    * After a lost connection, a cluster gets it again and stores it once. So does a single node if
    * the records have IDs, and this object is from `ensureStream`.
    */
-  publish(data: Data, options?: PublishOptions): Promise<bigint> {
+  publish(data: Data, options: PublishOptions & Detailed): Promise<Published>;
+  publish(data: Data, options?: PublishOptions): Promise<bigint>;
+  publish(data: Data, options?: PublishOptions & Partial<Detailed>): Promise<Published | bigint> {
     try {
-      if (options != null) checkOptions(options, PUBLISH_OPTIONS);
+      if (options != null) checkOptions(options, SINGLE_OPTIONS);
       checkPriority(options);
+      checkPayload(data, options);
     } catch (error) {
       return Promise.reject(error);
     }
-    return this.#publish(data, options);
+    return options?.detailed ? this.#publishAlone(data, options) : this.#publish(data, options);
   }
 
   #publish(data: Data, options: PublishOptions | undefined): Promise<bigint> {
@@ -137,12 +172,15 @@ export class Stream {
       const { expect, fence, streamId } = options;
       if (signal?.aborted) return Promise.reject(signal.reason);
       if (expect !== undefined || fence !== undefined || streamId !== undefined) {
-        return this.#publishBatch([{ ...options, payload: data }],
-          { expect, fence, streamId, signal }).then((it) => it.offset);
+        return this.#publishAlone(data, options).then((it) => it.offset);
       }
     }
     return abortable(this.#publisher.publish(this.name, this.ensured?.streamId, data, options),
       signal);
+  }
+
+  #publishAlone(data: Data, options: PublishOptions): Promise<Published> {
+    return this.#publishBatch([{ ...options, payload: data }], options);
   }
 
   /**
@@ -153,14 +191,33 @@ export class Stream {
     records: Iterable<Data | NewRecord>, options: Conditions & Abortable = {},
   ): Promise<Published> {
     checkOptions(options, BATCH_OPTIONS);
-    options.signal?.throwIfAborted();
     const list = Array.from(checkList(records), (item) => newRecord(item, RECORD_FIELDS));
     return this.#publishBatch(list, options);
   }
 
   #publishBatch(list: NewRecord[], options: Conditions & Abortable): Promise<Published> {
+    if (options.signal?.aborted) return Promise.reject(options.signal.reason);
     return abortable(this.#publisher.publishBatch(this.name, this.ensured?.streamId, list, options),
       options.signal);
+  }
+
+  /**
+   * Stores all records under one key, or none, if that key is still at `ifOffset`. Resolves to the
+   * last record's offset, which is the `ifOffset` of the next append.
+   */
+  append(
+    key: Data, records: Iterable<Data | NewRecord>, options: AppendOptions & Detailed,
+  ): Promise<Published>;
+  append(key: Data, records: Iterable<Data | NewRecord>, options: AppendOptions): Promise<bigint>;
+  async append(
+    key: Data, records: Iterable<Data | NewRecord>, options: AppendOptions & Partial<Detailed>,
+  ): Promise<Published | bigint> {
+    checkOptions(options, { ifOffset: 1, fence: 1, streamId: 1, detailed: 1, signal: 1 });
+    const list = recordsOfAppend(key, records, options);
+    const { ifOffset: keyOffset, detailed, ...others } = options;
+    const published = await this.#awaitKeys(
+      () => this.#publishBatch(list, { ...others, expect: { keyOffset } }));
+    return detailed ? published : published.lastOffset;
   }
 
   /**
@@ -277,6 +334,19 @@ export class Stream {
     }
   }
 
+  /** The records with this key, newest first. Tombstones are included. */
+  async history(key: Data, options: HistoryOptions = {}): Promise<StoredRecord[]> {
+    checkOptions(options, { last: 1, streamId: 1, signal: 1 });
+    if (key === undefined) throw usage("the key must be a string or bytes");
+    const { streamId, signal } = options, last = positive("last", options.last, Infinity);
+    // An older server would count `last` among the records of all keys.
+    const start = last < Infinity && this.#session.link?.hello.takesAppends ? { last } : "first";
+    const records: StoredRecord[] = [];
+    for await (const record of this.read({ key, start, streamId, signal })) records.push(record);
+    // If a Kafka topic has got more partitions, the key may have records in two of them.
+    return records.reverse().sort((a, b) => b.timeUs - a.timeUs).slice(0, last);
+  }
+
   /** Sets the value of a key. Resolves to its offset when it is durable. */
   async put(key: Data, value: Data, options: PutOptions = {}): Promise<bigint> {
     checkOptions(options, { ifOffset: 1, ttlMs: 1, id: 1, headers: 1, signal: 1 });
@@ -296,13 +366,19 @@ export class Stream {
     const { ifOffset, ttlMs, id, headers } = options, signal = signalOf(options);
     const expect = ifOffset === undefined ? undefined : { keyOffset: ifOffset };
     const record = { key, id, headers, isNull, ttlMs, replaces: Boolean(ttlMs), expect, signal };
+    // Without a condition, a repeat could undo a later put.
+    const publish = () => this.#publish(value, record);
+    return expect ? this.#awaitKeys(publish) : publish();
+  }
+
+  /** Repeats a publish with a condition on a key while a new leader is still reading the keys. */
+  async #awaitKeys<T>(publish: () => Promise<T>): Promise<T> {
     const until = performance.now() + this.#session.timeoutMs;
     for (;;) {
       try {
-        return await this.#publish(value, record);
+        return await publish();
       } catch (error) {
-        // A new leader reads the keys first. Without a condition, a repeat could undo a later put.
-        const mayRepeat = expect && error instanceof RailgunError && error.code === Code.OVERLOADED;
+        const mayRepeat = error instanceof RailgunError && error.code === Code.OVERLOADED;
         if (!mayRepeat || performance.now() >= until) throw error;
         await new Promise((resolve) => setTimeout(resolve, 50));
       }
@@ -339,9 +415,8 @@ export class Stream {
   async #remove(stream: string, options: RemoveOptions): Promise<number> {
     checkOptions(options, { offsets: 1, key: 1, filter: 1, before: 1, keep: 1, signal: 1 });
     const { offsets, key, filter, before, keep, signal } = options;
-    if (before !== undefined && before < 1) throw usage("before is an offset, from 1");
-    const ranges = offsets && [...checkList(offsets)]
-      .map((it) => typeof it === "object" ? it : { first: it, last: it });
+    checkBefore(before);
+    const ranges = offsets && wireRanges(offsets);
     const remove = { stream, ranges, key, filter, before, keep } as wire.Remove;
     let removed = 0;
     do {
@@ -352,13 +427,32 @@ export class Stream {
     return removed;
   }
 
+  /**
+   * Removes the oldest records for good, and resolves to their number. Offsets continue. Groups
+   * skip what they had not acknowledged.
+   */
+  async purge(options: PurgeOptions): Promise<number> {
+    checkOptions(options,
+      { before: 1, keep: 1, forgetIds: 1, streamId: 1, allPartitions: 1, signal: 1 });
+    const { before, keep, forgetIds, streamId, allPartitions, signal } = options;
+    if ((before === undefined) === (keep === undefined)) {
+      throw usage("give one of before and keep; `keep: 0` removes all records");
+    }
+    checkBefore(before);
+    const purge: wire.Purge = {
+      stream: this.name, before: before as bigint, keep, forgetIds,
+      streamId: checkStreamId(streamId), scope: scopeOf(allPartitions),
+    };
+    return (await this.#session.call({ purge }, "purgeOk", { signal, once: true })).purged ?? 0;
+  }
+
   /** Joins a group. Messages that are not acknowledged come again. */
   consume(options: ConsumeOptions = {}): Opening<Consumer> {
     return opening(async () => {
       checkOptions(options, {
         group: 1, mode: 1, filter: 1, start: 1, strict: 1, onGap: 1, name: 1, prefetch: 1,
         prefetchBytes: 1, priority: 1, ephemeral: 1, transactional: 1, onDemand: 1, onEvent: 1,
-        maxWorkMs: 1, signal: 1,
+        maxWorkMs: 1, streamId: 1, signal: 1,
       });
       const consumer = new Consumer(this.#session, this.#publisher, this.name, options);
       await endFarewells();
@@ -414,15 +508,71 @@ export class Stream {
    * group, and needs only the right to consume. Refused while the group has consumers.
    */
   async setFloor(
-    group: string, floor: bigint | number, options: Abortable & { note?: Data } = {},
+    group: string, floor: bigint | number,
+    options: Pick<SeekOptions, "streamId" | "signal"> & { note?: Data } = {},
   ): Promise<void> {
-    checkOptions(options, { note: 1, signal: 1 });
-    const { note, signal } = options;
+    checkOptions(options, { note: 1, streamId: 1, signal: 1 });
+    const { note, streamId, signal } = options;
     if (floor == null) throw usage("the floor must be an offset");
-    await this.#session.call({ groupControl: {
-      stream: this.name, group, op: "set_floor", floor: floor as bigint, note: note as Uint8Array,
-      scope: scopeOf(),
-    } }, "groupControlOk", { signal, once: true });
+    await this.#control(group).send({
+      op: "set_floor", floor: floor as bigint, note: note as Uint8Array,
+      streamId: checkStreamId(streamId),
+    }, signal);
+  }
+
+  #control(group: string): GroupControl {
+    return new GroupControl(this.#session, this.name, group);
+  }
+
+  /**
+   * Moves the group: all before `to` counts as acknowledged, and all else is delivered (again).
+   * Members lose the messages that they hold, and acknowledgements of these are refused. Resolves
+   * to the last offset that counts as acknowledged.
+   */
+  async seekGroup(group: string, to: Start, options: SeekOptions = {}): Promise<bigint> {
+    return this.#control(group).seek(to, options);
+  }
+
+  /** Stops deliveries; acknowledgements still count. Resolves to false if it was paused already. */
+  async pauseGroup(group: string, options?: Abortable): Promise<boolean> {
+    return (await this.#control(group).send({ op: "pause" }, onlySignal(options))).changed ?? false;
+  }
+
+  /** Ends a pause, also that of the breaker. Resolves to false if the group was not paused. */
+  async resumeGroup(group: string, options?: Abortable): Promise<boolean> {
+    const { changed } = await this.#control(group).send({ op: "resume" }, onlySignal(options));
+    return changed ?? false;
+  }
+
+  /**
+   * Delivers the messages that members hold, or that are delayed, again at once. That is no
+   * failure. Resolves to their number.
+   */
+  async releaseGroup(group: string, options: ReleaseOptions = {}): Promise<number> {
+    return this.#control(group).release(options);
+  }
+
+  /** The messages that the group has given up, by offset, without replayed and dropped ones. */
+  async deadLetters(group: string, options: DeadLetterOptions = {}): Promise<DeadLetter[]> {
+    return this.#control(group).listDeadLetters(options);
+  }
+
+  /**
+   * Delivers dead letters to the group again. `expired` counts those that are left out, because
+   * both the record and its copy are gone.
+   */
+  async replayDeadLetters(
+    group: string, offsets: Offsets | "all", options?: Abortable,
+  ): Promise<{ replayed: number; expired: number }> {
+    const ok = await this.#control(group).changeDeadLetters("replay", offsets, options);
+    return { replayed: ok.changed ?? 0, expired: ok.expired ?? 0 };
+  }
+
+  /** Forgets dead letters, and resolves to their number. Their copies stay in their stream. */
+  async dropDeadLetters(
+    group: string, offsets: Offsets | "all", options?: Abortable,
+  ): Promise<number> {
+    return (await this.#control(group).changeDeadLetters("drop", offsets, options)).changed ?? 0;
   }
 
   /**
@@ -438,11 +588,4 @@ export class Stream {
       kind: "group", name: this.name, group, scope: scopeOf(allPartitions), allowDataLoss,
     } }, "deleteOk", { signal, once: true });
   }
-}
-
-/** A string and bytes are iterable, too, but not meant so. */
-function checkList<T>(records: T): T {
-  if (typeof records === "object" && records !== null && !ArrayBuffer.isView(records)
-    && (Symbol.iterator in records || Symbol.asyncIterator in records)) return records;
-  throw usage("the records must be an array or another iterable");
 }

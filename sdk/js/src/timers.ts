@@ -1,6 +1,6 @@
 // Timers as programs give and get them. Each change has a message ID, so it counts once, however
 // often it is sent.
-import { type Data, EMPTY, Writer, textOf } from "./codec.js";
+import { type Data, EMPTY, Writer, bytesOf, textOf } from "./codec.js";
 import { checkOptions, malformed, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import {
@@ -65,10 +65,7 @@ const randomId = ({ platform }: Session) =>
 
 /** A call that is repeated with its ID must return the same name. */
 function nameFor(id: Data): string {
-  const bytes = typeof id === "string" ? new TextEncoder().encode(id)
-    : ArrayBuffer.isView(id) ? new Uint8Array(id.buffer, id.byteOffset, id.byteLength)
-    : new Uint8Array(id);
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return Array.from(bytesOf(id, "the ID"), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
 function wireName(name: string): Uint8Array {

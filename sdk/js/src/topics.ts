@@ -1,21 +1,19 @@
 // Ephemeral messages: topics, requests and replies. None is ever sent twice.
-import { Channel } from "./channel.js";
-import { type Data, EMPTY, Writer, encode, textOf, uintSize } from "./codec.js";
-import {
-  Code, RailgunError, checkHandler, checkName, checkOptions, ignore, notify, positive, reasonOf,
-  usage,
-} from "./errors.js";
+import { type Data, EMPTY, Writer, encode, textOf } from "./codec.js";
+import { Code, RailgunError, checkName, checkOptions, ignore, positive, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
+import { TOO_LONG } from "./jobs.js";
+import { LazySignal } from "./lazy_signal.js";
 import type { Link } from "./link.js";
 import { Content, type HeadersInput, headerPair, keyOf, wireHeaders } from "./records.js";
+import type { ServerClock } from "./server_clock.js";
 import type { Abortable, Session } from "./session.js";
-import { type RunOptions, Source } from "./source.js";
+import { Source } from "./source.js";
 
-/** How long SIGTERM waits for the handlers of a responder. */
-const ANSWER_MS = 600000;
 /** A reply with this header is an error: see common/wire/reply_failure.h. */
 const FAILURE_HEADER = "rg-error";
 const FAILURE_LENGTH = 400;
+const EXPIRED = "the requester waits no longer";
 
 export interface SendOptions {
   /** Default: that of the namespace. */
@@ -37,41 +35,6 @@ export interface RequestOptions extends SendOptions, Abortable {
   timeoutMs?: number;
 }
 
-export interface SubscriptionEvent {
-  /** Messages are lost between "down" and "up", and with "dropped" or "missed". */
-  type: "up" | "down" | "dropped" | "missed";
-  count?: number;
-  detail?: string;
-}
-
-export interface SubscribeOptions extends Abortable {
-  exchange?: string;
-  /** Each message goes to one member of this group. */
-  group?: string;
-  /** One member gets all messages of a key. Set it in all members. */
-  stickyByKey?: boolean;
-  /** Leave out what this client sends. */
-  noEcho?: boolean;
-  /** While this member of a group keeps up, it comes first for what is sent on its node. */
-  preferNear?: boolean;
-  /**
-   * What is dropped if this subscriber is too slow. Default: "drop_old". With "wait", nothing is;
-   * but if over 64 MiB are not taken, the subscription ends with OVERLOADED.
-   */
-  policy?: wire.EsSubscribe["policy"];
-  /** The size of the queue in the server. Default and maximum: 10,000 and 16 MiB. */
-  maxMessages?: number;
-  maxBytes?: number;
-  /**
-   * The size of the library's queue, with at most 16 MiB. Default: 4,096 messages; in a group
-   * 20,000, because the server drops what no member has room for.
-   */
-  prefetch?: number;
-  /** For people. */
-  name?: string;
-  onEvent?: (event: SubscriptionEvent) => void;
-}
-
 function encodedSize(message: wire.EsMessage): number {
   const out = new Writer();
   encode(out, "EsMessage", message);
@@ -81,7 +44,6 @@ function encodedSize(message: wire.EsMessage): number {
 const sizeOf = (data: Data | undefined) => typeof data === "string" ? data.length * 3
   : data?.byteLength ?? 0;
 
-const WAIT_BYTES = 64 << 20;
 const isWord = (word: string) => /^[^ \p{Cc}\p{Cs}]+$/u.test(word) && !/^[*#>]$/.test(word);
 
 function checkTopic(topic: string): string {
@@ -152,11 +114,16 @@ export class TopicMessage extends Content {
   size = 0;
   readonly #session: Session;
   readonly #message: wire.EsMessage;
+  readonly #clock: ServerClock | undefined;
   #isAnswered = false;
+  #signal: LazySignal | undefined;
+  #hasTimer = false;
+  #taken: { at: number; replied: (afterMs: number) => void } | undefined;
 
-  /** @internal */
-  constructor(session: Session, message: wire.EsMessage) {
+  /** @internal `clock` is that of the server that has delivered the message. */
+  constructor(session: Session, message: wire.EsMessage, clock?: ServerClock) {
     super();
+    this.#clock = clock;
     this.#session = session;
     this.#message = message;
     this.topic = message.topic ?? "";
@@ -178,12 +145,59 @@ export class TopicMessage extends Content {
     return Boolean(this.#message.replyTo?.length);
   }
 
+  /** How long the requester still waits for the reply. Infinity: the message has no deadline. */
+  get timeLeftMs(): number {
+    return this.#clock?.leftMs(this.#message.dueMs) ?? Infinity;
+  }
+
+  /**
+   * Aborts at the request's deadline, or when the handler has passed the `timeoutMs` of `run`. Pass
+   * it to `fetch` and the like, so that no work goes on for a requester that has left.
+   */
+  get signal(): AbortSignal {
+    const lazy = this.#signal ??= new LazySignal();
+    if (!this.#hasTimer) this.#abortAtDeadline(lazy);
+    return lazy.signal;
+  }
+
+  #abortAtDeadline(lazy: LazySignal): void {
+    const leftMs = this.timeLeftMs;
+    this.#hasTimer = true;
+    if (leftMs === 0) return lazy.abort("TimeoutError", EXPIRED);
+    // The timer looks again, because it may be early, and the clock may have been corrected.
+    if (leftMs < Infinity) setTimeout(() => this.#abortAtDeadline(lazy), leftMs).unref?.();
+  }
+
+  /** @internal The handler has passed the `timeoutMs` of `run`. */
+  abortHandler(): void {
+    (this.#signal ??= new LazySignal()).abort("TimeoutError", `${TOO_LONG}: topic ${this.topic}`);
+  }
+
+  /** @internal Has the signal caused this exception? */
+  isAbortedWith(error: unknown): boolean {
+    return this.#signal?.hasCaused(error) ?? false;
+  }
+
+  /** @internal Has the deadline passed? Then the server's clock is checked. */
+  checkExpired(): boolean {
+    const hasExpired = this.timeLeftMs === 0;
+    if (hasExpired) this.#clock?.check();
+    return hasExpired;
+  }
+
+  /** @internal Starts to measure the time until the first reply. */
+  measure(replied: (afterMs: number) => void): void {
+    this.#taken = { at: performance.now(), replied };
+  }
+
   /** Resolves when the reply is on its way. It may still come too late. */
   async reply(data: Data, options: { headers?: HeadersInput } = {}): Promise<void> {
     const { replyTo } = this.#message;
     checkOptions(options, { headers: 1 });
     if (!this.isRequest) throw usage("this message is no request");
     this.#session.unanswered.delete(this);
+    this.#taken?.replied(performance.now() - this.#taken.at);
+    this.#taken = undefined;
     await post(this.#session, (link) => {
       const message = wireMessage(link, "", data, options);
       this.#isAnswered = true;
@@ -201,150 +215,6 @@ export class TopicMessage extends Content {
     return this.isRequest && !this.#isAnswered;
   }
 }
-
-/** After `close`, other members of its group get the messages that you have not taken. */
-export class Subscription extends Channel<TopicMessage> {
-  /** @internal */
-  protected readonly prefetch: { messages: number; bytes: number };
-  readonly #matchers: string[];
-  readonly #options: SubscribeOptions;
-  #queuedBytes = 0;
-  #isReleased = false;
-  #isDraining = false;
-  /** The calls of `run` that have not ended. */
-  #runs = 0;
-
-  /** @internal */
-  constructor(session: Session, matchers: string | string[], options: SubscribeOptions) {
-    super(session);
-    if (options.group === "") throw usage("the group is empty");
-    this.#matchers = typeof matchers === "string" ? [matchers] : [...matchers];
-    this.#options = { ...options };
-    const messages = positive("prefetch", options.prefetch, options.group ? 20000 : 4096);
-    this.prefetch = { messages, bytes: 16 << 20 };
-    this.grantsCredit = options.policy !== "wait";
-  }
-
-  /**
-   * Calls the handler for each message, until the subscription ends. What it returns for a request
-   * is the reply; `undefined`: none. An exception fails the request, and goes to the client's
-   * `onError`. SIGTERM drains it, unless the program listens for that signal.
-   */
-  async run(handler: Responder, options: RunOptions = {}): Promise<void> {
-    checkHandler(handler);
-    checkOptions(options, { concurrency: 1 });
-    const work = () => this.#answerAll(handler, options);
-    return this.session.platform.drainOnSigterm?.(work, () => this.drain(ANSWER_MS)) ?? work();
-  }
-
-  #answerAll(handler: Responder, options: RunOptions): Promise<void> {
-    this.#runs++;
-    return this.work(async (message) => {
-      if (message.isRequest) this.session.unanswered.set(message, this);
-      try {
-        const reply = await handler(message);
-        if (reply !== undefined && message.isRequest) await message.reply(reply);
-      } catch (error) {
-        this.session.report(error);
-        // If that fails, too, the request times out.
-        if (message.awaitsReply) await message.fail(reasonOf(error) ?? "").catch(ignore);
-      }
-      this.session.unanswered.delete(message);
-    }, options).finally(() => {
-      this.#runs--;
-      this.changed();
-    });
-  }
-
-  /**
-   * Stops gently: nothing new comes, and loops end after the messages that are here. Resolves when
-   * the handlers of `run` or `respond` have answered these, or after `timeoutMs` (default: 30 s).
-   */
-  async drain(timeoutMs?: number): Promise<void> {
-    const until = performance.now() + positive("timeoutMs", timeoutMs, 30000);
-    this.#isDraining = true;
-    await this.cancel({});
-    this.finish({});
-    while (this.#runs > 0 && performance.now() < until) {
-      await this.change(until - performance.now());
-    }
-    const { unanswered } = this.session; // their time is over, also for closing the client
-    for (const [request, part] of unanswered) if (part === this) unanswered.delete(request);
-    if (this.#runs > 0 || this.queued === 0) await this.close();
-  }
-
-  /** @internal */
-  protected request(): wire.Frame {
-    const { exchange, group, stickyByKey, policy, maxMessages, maxBytes, name } = this.#options;
-    // Half of the credit may be missing while the queue is empty. The rest must hold a message.
-    this.prefetch.bytes = Math.max(16 << 20, 3 * (this.session.link?.hello.recordMax ?? 0));
-    const credit = { // what is queued from the last connection is granted when it is taken
-      messages: Math.max(this.prefetch.messages - this.queued, 0),
-      bytes: Math.max(this.prefetch.bytes - this.#queuedBytes, 1),
-    };
-    return { esSubscribe: {
-      exchange, matchers: this.#matchers, group, stickyByKey, policy, maxMessages, maxBytes,
-      noEcho: this.#options.noEcho, credit: this.grantsCredit ? credit : undefined,
-      consumer: name ?? this.session.options.name, preferNear: this.#options.preferNear,
-    } };
-  }
-
-  /** @internal */
-  protected attached(): void {
-    if (this.wasAttached) notify(this.#options.onEvent, { type: "up" });
-  }
-
-  /** @internal */
-  protected detached(error: RailgunError): void {
-    if (this.end || this.#isDraining) return;
-    notify(this.#options.onEvent, { type: "down", detail: error.cause });
-  }
-
-  /** @internal */
-  protected received({ esDeliver, groupEvent }: wire.Frame, size: number): void {
-    const { type, count, detail } = groupEvent ?? {};
-    if (type === "dropped" || type === "missed") {
-      notify(this.#options.onEvent, { type, count, detail });
-    }
-    const messages = esDeliver?.messages ?? [];
-    let bytes = size - 2 - uintSize(this.number); // the messages alone count in the credit
-    bytes -= uintSize(bytes - uintSize(bytes));
-    for (const [index, each] of messages.entries()) {
-      const message = new TopicMessage(this.session, each);
-      this.#queuedBytes += message.size = Math.floor((bytes + index) / messages.length);
-      this.queue.push(message);
-    }
-    if (!this.grantsCredit && this.#queuedBytes > WAIT_BYTES) {
-      this.abort(new RailgunError(Code.OVERLOADED, "over 64 MiB of messages were not taken"));
-    }
-    this.changed();
-  }
-
-  /** @internal */
-  protected poll(): TopicMessage | undefined {
-    const message = this.#isReleased ? undefined : this.shift();
-    if (message) {
-      this.#queuedBytes -= message.size;
-      this.use(1, message.size);
-    }
-    return message;
-  }
-
-  /** @internal */
-  protected async release(): Promise<void> {
-    const { exchange, group } = this.#options;
-    this.#isReleased = true;
-    await this.cancel({});
-    const link = this.session.lastLink;
-    for (const message of this.takeAll()) {
-      if (!link || (!group && !message.isRequest)) continue;
-      link.send({ esReturn: { exchange, group, messages: [message.wire] } });
-      link.unconfirmed = true;
-    }
-  }
-}
-
-export type Responder = (message: TopicMessage) => Data | void | Promise<Data | void>;
 
 /**
  * The replies to one request. They end after the last one, or when the time is over. If a responder

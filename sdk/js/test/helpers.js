@@ -1,5 +1,6 @@
 // A real node, a proxy that can fail, a scripted server, and programs in processes of their own.
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -71,12 +72,16 @@ export async function listen(t, serve) {
  */
 export async function proxyTo(t, port) {
   const faults = { refuses: false, dropsAnswers: false, refused: 0 };
-  return Object.assign(faults, await listen(t, (socket) => {
+  /** @type {Uint8Array[]} */
+  const sent = [];
+  /** The frames that clients have sent. */
+  const requests = () => [...new FrameReader().read(Buffer.concat(sent))].map(([frame]) => frame);
+  return Object.assign(faults, { requests }, await listen(t, (socket) => {
     if (faults.refuses) return faults.refused++, socket.destroy();
     const node = net.connect({ port, host: "127.0.0.1", noDelay: true }).on("error", () => {});
     node.on("data", (bytes) => faults.dropsAnswers || socket.write(bytes));
     node.on("close", () => socket.destroy());
-    socket.on("close", () => node.destroy()).pipe(node);
+    socket.on("close", () => node.destroy()).on("data", (it) => sent.push(it)).pipe(node);
   }));
 }
 
@@ -153,3 +158,34 @@ export function randomFrom(seed) {
     return Math.floor(seed / 2 ** 32 * below);
   };
 }
+
+/**
+ * Takes so many items from a reader, a consumer or a subscription.
+ * @template T
+ * @param {{next(): Promise<T | undefined>}} source
+ * @param {number} count
+ */
+export async function take(source, count) {
+  const items = [];
+  while (items.length < count) items.push(/** @type {T} */ (await source.next()));
+  return items;
+}
+
+/**
+ * @template T
+ * @param {AsyncIterable<T>} source
+ */
+export async function all(source) {
+  const items = [];
+  for await (const item of source) items.push(item);
+  return items;
+}
+
+/** @param {{offset: bigint}[]} records */
+export const offsetsOf = (records) => records.map(({ offset }) => Number(offset));
+
+/**
+ * Blocks the event loop, without using the processor.
+ * @param {number} ms
+ */
+export const block = (ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);

@@ -1,9 +1,7 @@
 // The name of a Kafka topic means all its partitions.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { clientFor, startNode } from "./helpers.js";
-
-/** @typedef {import("../dist/node.js").Message} Message */
+import { clientFor, startNode, take } from "./helpers.js";
 
 const node = startNode();
 const KEYS = Array.from({ length: 30 }, (_, number) => `k${number}`).sort();
@@ -16,16 +14,6 @@ async function filledTopic(t) {
   node.adminctl("stream", "ensure", topic.name, "--partitions", "3");
   const offsets = await Promise.all(KEYS.map((key) => topic.publish(key, { key })));
   return { client, topic, offsets };
-}
-
-/**
- * @param {import("../dist/node.js").Consumer} consumer
- * @param {number} count
- */
-async function take(consumer, count) {
-  const messages = [];
-  while (messages.length < count) messages.push(/** @type {Message} */ (await consumer.next()));
-  return messages;
 }
 
 test("publishes and reads cover all partitions", async (t) => {
