@@ -13,6 +13,7 @@ from collections.abc import Callable
 import batches
 import by_key
 import consensus
+import declarations
 import from_python
 import gateways
 import history
@@ -51,6 +52,7 @@ ONE_NODE: Plan = {
     "kafka-transactions": ("Kafka's transactions", gateways.kafka_transactions),
     "topics": ("Topics", topics.messages),
     "requests": ("Requests", topics.requests),
+    "overload": ("An overloaded service", topics.overload),
     "tls": ("Encrypted connections", batches.encrypted),
     "push": ("Pushes", pushes.to_a_counter),
     "http": ("HTTP", over_http.on_one_node),
@@ -71,7 +73,8 @@ CLUSTER: Plan = {
     "idle": ("Without traffic, three nodes", idle.on_three_nodes),
 }
 ON_REQUEST: Plan = {"raft": ("The consensus core", consensus.in_memory),
-                    "blocked": ("A blocked key", keyed_groups.long_backlog)}
+                    "blocked": ("A blocked key", keyed_groups.long_backlog),
+                    "declare": ("Declaring", declarations.on_one_node)}
 
 
 def read_arguments() -> tuple[argparse.Namespace, Plan]:

@@ -19,7 +19,7 @@ def nats_client(settings: Settings, urls: list[str], env: dict[str, str], work: 
         return [settings.tool("nats"), work, "-stream", stream, "-url", urls[node]]
 
     node = 0
-    if work not in ("ephemeral", "request"):
+    if work not in ("ephemeral", "request", "overload"):
         ensure = [*command("ensure", 0), "-replicas", str(len(urls))]
         node = int(json_run(output_of(ensure, os.environ | env))["leader"])
     words = [*command(work, node), "-seconds", str(settings.seconds)]

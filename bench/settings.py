@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from processes import Options
 
-LOAD_WORKS = ("writers", "workers", "tail")  # see load/
+LOAD_WORKS = ("writers", "workers", "tail", "overload")  # see load/
 
 
 @dataclass

@@ -6,6 +6,8 @@ from report import Section
 from settings import Settings
 
 ONE_SUBSCRIBER, REQUEST = "1 subscriber, 100 B", "request and reply, 100 B"
+OVERLOAD = "a handler of 10 ms, 200 requests a second, callers wait 1 s"
+CAPACITY = 100  # requests a second
 # The row, its options, and how many thousand messages Railgun, NATS and Mosquitto get.
 ROWS = [
     ("1 subscriber, 16 B", {"size": 16}, (16_000, 2_500, 80)),
@@ -32,3 +34,13 @@ def requests(settings: Settings) -> Section:
     results = compare(settings, our_sides(settings, steps),
                       lambda: [Side("NATS", lambda: Nats(settings), steps)])
     return Section(report.latencies(results), results)
+
+
+def overload(settings: Settings) -> Section:
+    """A service is offered twice its capacity. Measuring begins once its backlog has built up."""
+    steps = [Step(OVERLOAD, "overload", "o", {"clients": 2, "amount": 2 * CAPACITY, "longer": 5})]
+    results = compare(settings, our_sides(settings, steps),
+                      lambda: [Side("NATS", lambda: Nats(settings), steps)])
+    return Section(report.by_side(results, "share of the capacity that is answered in time",
+                                  lambda row, side: f"{results.median(row, side) / CAPACITY:.2f}"),
+                   results)

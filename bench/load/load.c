@@ -18,7 +18,8 @@
 #include <time.h>
 
 enum phase { WARMING_UP, MEASURING, ENDED };
-static const double warm_up_seconds = 0.25;
+static double warm_up_seconds = 0.25;
+static bool is_overload;
 /* Bucket i holds the latencies from 1.03^i to 1.03^(i+1) nanoseconds. */
 static const double bucket_log = 0.029558802241544;
 
@@ -28,6 +29,12 @@ static atomic_bool *taken; /* for each stored record */
 static _Atomic uint64_t taken_count;
 static _Atomic uint64_t began_ns = UINT64_MAX;
 static _Atomic uint64_t ended_ns = UINT64_MAX;
+
+void load_expect_overload(double seconds)
+{
+    warm_up_seconds = seconds;
+    is_overload = true;
+}
 
 uint64_t load_now_ns(void)
 {
@@ -182,7 +189,7 @@ static int measure(struct load_client *clients, pthread_t *threads, unsigned cou
            ", \"out_of_order\": %" PRIu64 ", \"duplicates\": %" PRIu64 "}\n",
            sum.count, seconds, (double) sum.count / seconds, percentile_us(&sum, 0.5),
            percentile_us(&sum, 0.99), cpu, sum.lost, sum.out_of_order, sum.duplicates);
-    return sum.count == 0 || sum.lost + sum.out_of_order + sum.duplicates > 0;
+    return (sum.count == 0 && !is_overload) || sum.lost + sum.out_of_order + sum.duplicates > 0;
 }
 
 static void allow_many_files(void)

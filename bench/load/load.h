@@ -43,6 +43,10 @@ struct load_work {
 /* Defined by the driver. The last entry has no name. */
 extern const struct load_work load_works[];
 
+/* For a load beyond a server's capacity: warm up for this long, and accept a count of 0. Call it in
+ * `open`. */
+void load_expect_overload(double seconds);
+
 uint64_t load_now_ns(void);
 bool load_is_running(void);
 /* Count one record that was begun at `since_ns`, unless the load is warming up or has ended. */

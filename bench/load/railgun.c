@@ -6,6 +6,8 @@
  *              counts from when a record was due, so a stall counts for all records that it delays
  *   paced      each client publishes AMOUNT records a second, in turn to the streams STREAM-0 to
  *              STREAM-(AHEAD-1). The latency counts from when a record was due until it is stored
+ *   overload   client 0 is a service that needs 10 ms for each request. Client 1 sends AMOUNT
+ *              requests a second, and waits 1 s for each. Only replies within that time count
  */
 #include <railgun.h>
 
@@ -19,10 +21,12 @@
 #include "bench/load/load.h"
 
 enum { WAIT_MS = 10000 };
+enum { HANDLER_MS = 10, PATIENCE_MS = 1000, OVERLOAD_WARM_UP_SECONDS = 3 };
 
 struct state {
     struct rg_client *client;
     struct rg_consumer *consumer;
+    struct rg_subscription *subscription;
     uint64_t offset; /* of the last record */
     uint8_t payload[LOAD_PAYLOAD_BYTES];
 };
@@ -56,6 +60,7 @@ static void close_client(struct load_client *self)
 {
     struct state *state = self->state;
     rg_consumer_close(&state->consumer);
+    rg_subscription_close(&state->subscription);
     rg_close(&state->client);
     free(state);
 }
@@ -180,6 +185,16 @@ struct paced {
     uint64_t due_ns;
 };
 
+static struct paced *paced_new(struct load_client *client, uint64_t due_ns)
+{
+    struct paced *paced = malloc(sizeof(*paced));
+    if (paced == NULL) {
+        load_fail("send", "no memory");
+    }
+    *paced = (struct paced){client, due_ns};
+    return paced;
+}
+
 static void on_paced(void *ud, int result, uint64_t offset)
 {
     struct paced *paced = ud;
@@ -200,11 +215,7 @@ static void run_paced(struct load_client *self)
     for (uint64_t due_ns = load_now_ns(); load_is_before_end(due_ns);
          due_ns += 1000000000 / self->options->amount) {
         char stream[300];
-        struct paced *paced = malloc(sizeof(*paced));
-        if (paced == NULL) {
-            load_fail("publish", "no memory");
-        }
-        *paced = (struct paced){self, due_ns};
+        struct paced *paced = paced_new(self, due_ns);
         (void) snprintf(stream, sizeof(stream), "%s-%u", self->options->stream,
                         turn++ % self->options->ahead);
         sleep_until(due_ns);
@@ -213,10 +224,74 @@ static void run_paced(struct load_client *self)
     must(rg_flush(state->client, WAIT_MS), "flush");
 }
 
+static void open_overload(struct load_client *self)
+{
+    if (self->options->clients != 2 || self->options->amount == 0) {
+        load_fail("usage", "overload needs 2 clients, and requests a second as AMOUNT");
+    }
+    load_expect_overload(OVERLOAD_WARM_UP_SECONDS);
+    open_client(self);
+    struct state *state = self->state;
+    const struct rg_subscribe_options options = {
+        .matchers = &self->options->stream, .matcher_count = 1, .group = "service"};
+    if (self->number == 0) {
+        must(rg_subscribe(state->client, &options, &state->subscription), "subscribe");
+    }
+}
+
+static void serve(struct state *state)
+{
+    while (load_is_running()) {
+        struct rg_es_delivery request;
+        int result = rg_subscription_next(state->subscription, 100, &request);
+        if (result != RG_ERR_AGAIN) {
+            must(result, "take a request");
+            sleep_until(load_now_ns() + HANDLER_MS * UINT64_C(1000000));
+            must(rg_reply(state->client, request.reply_to, request.payload.data,
+                          request.payload.size),
+                 "reply");
+        }
+    }
+}
+
+static void on_reply(void *ud, int result, bool more, const struct rg_es_delivery *reply)
+{
+    struct paced *paced = ud;
+    (void) more;
+    (void) reply;
+    if (result != RG_ERR_RS_TIMEOUT && load_is_running()) {
+        must(result, "request");
+    }
+    if (result == RG_OK && load_now_ns() - paced->due_ns <= PATIENCE_MS * UINT64_C(1000000)) {
+        load_count(paced->client, paced->due_ns);
+    }
+    free(paced);
+}
+
+static void run_overload(struct load_client *self)
+{
+    struct state *state = self->state;
+    const struct rg_request_options options = {.timeout_ms = PATIENCE_MS};
+    const struct rg_es_message message = {.topic = self->options->stream,
+                                          .payload = {state->payload, sizeof(state->payload)}};
+    if (self->number == 0) {
+        serve(state);
+        return;
+    }
+    for (uint64_t due_ns = load_now_ns(); load_is_running();
+         due_ns += 1000000000 / self->options->amount) {
+        sleep_until(due_ns);
+        must(rg_request_async(state->client, &message, &options, on_reply, paced_new(self, due_ns),
+                              NULL),
+             "request");
+    }
+}
+
 const struct load_work load_works[] = {
     {"writers", open_client, run_writer, close_client},
     {"workers", open_worker, run_worker, close_client},
     {"tail", open_tail, run_tail, close_client},
     {"paced", open_client, run_paced, close_client},
+    {"overload", open_overload, run_overload, close_client},
     {0},
 };

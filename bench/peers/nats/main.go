@@ -47,7 +47,7 @@ var (
 	seconds  = flag.Float64("seconds", 1, "how long single records are measured")
 	longer   = flag.Float64("longer", 1, "a factor for -seconds")
 	ahead    = flag.Int("ahead", 1, "workers: messages of one fetch")
-	amount   = flag.Int("amount", 0, "workers: records to store first; tail: records a second")
+	amount   = flag.Int("amount", 0, "workers: records to store first; tail, overload: a rate")
 )
 
 func must(err error) {
@@ -101,6 +101,7 @@ func main() {
 	works := map[string]func(*result){
 		"ensure": ensure, "publish": publish, "consume": consume, "read": read,
 		"writers": writers, "workers": workers, "tail": tail, "filter": filter, "get": get,
+		"overload": overload,
 		"ephemeral": func(out *result) {
 			ephemeral(*url, *count, *size, *subs, *topics, *window, out)
 		},

@@ -21,14 +21,15 @@ const (
 )
 
 var (
-	phase     int32
-	warmUp    = 250 * time.Millisecond
-	exhausted = make(chan bool) // closed when the workers have taken all records
-	zero      = time.Now()
-	beganNs   = int64(math.MaxInt64) // after zero
-	endedNs   = int64(math.MaxInt64)
-	lock      sync.Mutex
-	latencies []float64
+	phase      int32
+	warmUp     = 250 * time.Millisecond
+	exhausted  = make(chan bool) // closed when the workers have taken all records
+	zero       = time.Now()
+	beganNs    = int64(math.MaxInt64) // after zero
+	endedNs    = int64(math.MaxInt64)
+	lock       sync.Mutex
+	isOverload bool // a count of 0 is a result
+	latencies  []float64
 )
 
 func isRunning() bool {
@@ -89,7 +90,7 @@ func measure(runs []func(), out *result) {
 	defer lock.Unlock()
 	out.Count = len(latencies)
 	out.P50, out.P99 = percentile(latencies, 0.5), percentile(latencies, 0.99)
-	if out.Count == 0 {
+	if out.Count == 0 && !isOverload {
 		must(fmt.Errorf("no record was handled in time"))
 	}
 }
