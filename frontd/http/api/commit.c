@@ -1,6 +1,7 @@
 /* commit: see the header. Must never leave out a part of the body: a transaction is final. */
 #include "frontd/http/api/commit.h"
 
+#include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/gateways/timer_table.h"
 #include "common/show/record_json.h"
@@ -19,6 +20,8 @@ struct commit {
     struct buf batch;   /* of the current output */
     struct buf headers; /* of the current record */
     bool has_unknown;
+    struct span key;       /* of the current output's first record */
+    bool has_several_keys; /* in the current output */
 };
 
 static bool is_named(struct text field, const char *name)
@@ -67,6 +70,8 @@ static struct batch_record read_record(struct commit *self)
 static void take_record(struct commit *self)
 {
     struct batch_record record = read_record(self);
+    self->key = self->batch.size == 0 ? record.key : self->key;
+    self->has_several_keys |= !span_equal(record.key, self->key);
     batch_extras_append(&self->headers, &record);
     batch_append(&self->batch, record.payload, record.id, record.key, buf_span(&self->headers));
     self->counts.records++;
@@ -138,6 +143,17 @@ static void take_timer(struct commit *self)
     self->counts.records++;
 }
 
+static uint64_t take_offset(struct parser *parser)
+{
+    uint64_t offset = 0;
+    const uint8_t *start = parser->at;
+    parser_skip(parser);
+    if (str_to_u64(text_trim(span_make(start, (size_t) (parser->at - start))), &offset) != 0) {
+        (void) parser_fail(parser, "if_offset must be a whole number from 0");
+    }
+    return offset;
+}
+
 static void take_output(struct commit *self)
 {
     struct parser *parser = &self->parser;
@@ -145,8 +161,12 @@ static void take_output(struct commit *self)
     struct text stream = {0};
     bool has_records = false;
     bool has_timers = false;
+    bool is_append = false;
+    uint64_t key_offset = 0;
     char room[NAME_SIZE_MAX];
     buf_reset(&self->batch);
+    self->key = (struct span){0};
+    self->has_several_keys = false;
     (void) parser_expect(parser, '{');
     for (bool first = true; parser_next_field(parser, first, &field); first = false) {
         if (is_named(field, "stream") && stream.size == 0) {
@@ -157,9 +177,16 @@ static void take_output(struct commit *self)
         } else if (is_named(field, "timers") && !has_records) {
             has_timers = true;
             take_each(self, take_timer);
+        } else if (is_named(field, "if_offset") && !is_append) {
+            is_append = true;
+            key_offset = take_offset(parser);
         } else {
-            (void) parser_fail(parser, "an output has only a stream, and either records or timers");
+            (void) parser_fail(parser, "an output has only a stream, either records or timers, "
+                                       "and perhaps if_offset");
         }
+    }
+    if (is_append && (self->key.size == 0 || self->has_several_keys)) {
+        (void) parser_fail(parser, "if_offset needs records that all have the same key");
     }
     struct span name = span_make(stream.data, stream.size);
     name = has_timers ? timer_table_name(name, room) : name;
@@ -167,9 +194,9 @@ static void take_output(struct commit *self)
         (void) parser_fail(parser, "an output needs a stream and at least one record");
         return;
     }
-    VIEW_WRITE(
-        self->txn, txn,
-        WITH_MESSAGE(outputs, output, WITH(stream, name), WITH(batch, buf_span(&self->batch))));
+    VIEW_WRITE(self->txn, txn,
+               WITH_MESSAGE(outputs, output, WITH(stream, name), .has_key_offset = is_append,
+                            .key_offset = key_offset, WITH(batch, buf_span(&self->batch))));
     self->counts.outputs++;
 }
 

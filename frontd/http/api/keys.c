@@ -1,5 +1,5 @@
-/* keys: GET /v1/streams/S/keys/KEY, and the entity tags of keys. PUT and DELETE are publishes
- * (publish.c). Must never ignore a condition. */
+/* keys: GET /v1/streams/S/keys/KEY, and the entity tags of keys. The other methods are in
+ * key_write.c. Must never ignore a condition. */
 #include "frontd/http/api/records.h"
 
 #include <inttypes.h>
@@ -11,6 +11,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
+#include "frontd/http/api/publish.h"
 #include "frontd/stream/partitions/partitions.h"
 
 bool api_id_parse(struct span text, struct api_tag *ret_tag)
@@ -132,6 +133,11 @@ static void get_key(struct web_call *call)
 
 static const struct web_route routes[] = {
     {"GET", "/v1/streams/{stream}/keys/{key}", get_key, NULL, WEB_TAGS},
+    {"PUT", "/v1/streams/{stream}/keys/{key}", api_put_key, "if_offset stream_id",
+     WEB_BODY_IN_PIECES | WEB_TAGS},
+    {"POST", "/v1/streams/{stream}/keys/{key}", api_append_to_key, "if_offset stream_id",
+     WEB_BODY_IN_PIECES | WEB_TAGS},
+    {"DELETE", "/v1/streams/{stream}/keys/{key}", api_delete_key, "if_offset stream_id", WEB_TAGS},
     {0},
 };
 

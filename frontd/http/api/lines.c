@@ -54,10 +54,24 @@ void api_lines_refuse(struct api_lines *self, int error, const char *why)
     buf_printf(&self->problem, "line %" PRIu64 ": %s", self->number, why);
 }
 
+static bool is_like_condition(struct span field)
+{
+    return span_begins_with(field, span_of("if_")) || span_begins_with(field, span_of("expect")) ||
+           text_is_among(field, "ifOffset key_offset keyOffset next_offset nextOffset last_id "
+                                "lastId fence");
+}
+
 static void note_unknown(void *ud, struct span field, bool is_of_header)
 {
     struct api_lines *self = ud;
-    self->gives_time |= !is_of_header && text_is_among(field, "after at every cron timer");
+    if (!is_of_header && text_is_among(field, "after at every cron timer")) {
+        self->refusal = "a line cannot wait for a timer: use POST /v1/streams/STREAM/timers";
+    } else if (!is_of_header && is_like_condition(field)) {
+        self->refusal = "a line cannot have a condition: use POST "
+                        "/v1/streams/STREAM/keys/KEY?if_offset=OFFSET";
+    } else if (self->is_strict && self->refusal == NULL) {
+        self->refusal = "it has an unknown field, which would be lost";
+    }
     if (self->ignored.size == 0) {
         json_quoted(&self->ignored, span_make(field.data, min_u64(field.size, 64)));
     }
@@ -78,8 +92,8 @@ bool api_lines_record(struct api_lines *self, size_t size_max, const char *setti
     }
     const char *why =
         record_json_parse(line.data, line.size, headers, ret_record, note_unknown, self);
-    if (why == NULL && self->gives_time) {
-        why = "a line cannot wait for a timer: use POST /v1/streams/STREAM/timers";
+    if (why == NULL) {
+        why = self->refusal;
     }
     for (size_t i = 0; why == NULL && i < ret_record->header_count; i++) {
         why = pb_is_text(headers[i].name) ? NULL : "the name of a header must be UTF-8 without NUL";

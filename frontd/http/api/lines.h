@@ -18,8 +18,9 @@ struct api_lines {
     int error;      /* why a line was refused; 0: none was */
     uint64_t bad_line;
     struct buf problem;
-    struct buf ignored; /* the first unknown field, as a JSON string */
-    bool gives_time;    /* an unknown field asks for a timer */
+    struct buf ignored;  /* the first unknown field, as a JSON string */
+    bool is_strict;      /* refuse all unknown fields */
+    const char *refusal; /* why an unknown field cannot be ignored; NULL: all can */
 };
 
 /* Add the next piece of the body; an empty one is its end. Earlier lines become invalid. */

@@ -1,8 +1,8 @@
-/* publish: POST /v1/streams/S/records, and PUT and DELETE of a key, which store one record; also
- * setting a timer. The body of a POST is one record, or JSON Lines. These are stored in
- * batches, of which one is open at a time while the next one is filled. So the stored lines are
- * always the first ones of the body. Must never count a line as stored before its PublishOk. */
-#include "frontd/http/api/records.h"
+/* publish: POST /v1/streams/S/records, and setting a timer. The body is one record, or JSON Lines.
+ * Lines are stored in batches, of which one is open at a time while the next one is filled. So the
+ * stored lines are always the first ones of the body. Must never count a line as stored before its
+ * PublishOk. */
+#include "frontd/http/api/publish.h"
 
 #include <inttypes.h>
 #include <strings.h>
@@ -18,9 +18,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "frontd/http/api/lines.h"
 #include "frontd/http/api/timers.h"
-#include "frontd/stream/partitions/partitions.h"
 #include "frontd/session/quotas.h"
 
 enum {
@@ -28,47 +26,6 @@ enum {
     LINGER_MS = 20,      /* of a body without a length: how long lines wait for more */
     ESCAPED_SIZE = 6,    /* \u0000 for a byte */
     LINE_MORE = 4 << 10, /* names of fields, and spaces */
-};
-
-struct publish {
-    struct web_call *call;
-    struct span id;
-    struct span key;
-    struct buf headers;
-    uint64_t expected;  /* the offset of the next record; 0: any */
-    struct buf message; /* the Publish that is being filled, without its last fields */
-    struct wheel_timer timer;
-    bool is_of_topic; /* with several partitions */
-
-    /* PUT and DELETE of a key */
-    bool has_condition;
-    uint64_t key_offset;
-    bool reads_first;  /* the condition is no single offset: look at the key, and expect that */
-    struct buf record; /* kept until then */
-
-    /* a timer */
-    bool sets_timer;
-    struct span timer_name;
-    struct when when;
-    struct batch_record run; /* only its TTL */
-
-    /* JSON Lines */
-    bool has_length;
-    bool is_due;  /* the batch has waited long enough */
-    bool is_open; /* a batch waits for its answer */
-    bool is_answered;
-    struct api_lines lines;
-    struct uuid stream_id; /* of the stream that got the first batch */
-    struct buf scratch;
-    struct buf next;         /* a record that did not fit into the batch */
-    struct buf numbers;      /* uint64_t: the line of each record in `message` */
-    struct buf open_numbers; /* the same for the open batch */
-    uint64_t sent_lines;
-    uint64_t stored_lines;
-    uint64_t records;
-    uint64_t duplicates;
-    uint64_t first_offset;
-    uint64_t last_offset;
 };
 
 /* --- the request --- */
@@ -190,8 +147,7 @@ static bool check_route(const struct publish *self)
     return true;
 }
 
-/* Complete the Publish, whose batch is in `message`, and send it. */
-static void send_batch(struct publish *self)
+void publish_send(struct publish *self)
 {
     struct web_call *call = self->call;
     struct buf *out = &self->message;
@@ -219,7 +175,7 @@ static void send_batch(struct publish *self)
     buf_reset(out);
 }
 
-static void publish_end(struct web_call *call)
+void publish_end(struct web_call *call)
 {
     struct publish *self = call->ud;
     wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
@@ -279,9 +235,8 @@ static bool message_fits(const struct publish *self)
     return batch_check(buf_span(&self->message), &limits, &summary, &wrong) == 0;
 }
 
-static void one_body(struct web_call *call, struct span body)
+void publish_add_body(struct publish *self, struct span body)
 {
-    struct publish *self = call->ud;
     size_t given = self->headers.size;
     keep_headers(self, body);
     batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
@@ -290,34 +245,48 @@ static void one_body(struct web_call *call, struct span body)
         buf_reset(&self->message);
         batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
     }
-    if (self->reads_first) {
-        self->record = self->message;
-        self->message = (struct buf){0};
-        api_ask_key(call);
-    } else {
-        send_batch(self);
+}
+
+static void one_body(struct web_call *call, struct span body)
+{
+    publish_add_body(call->ud, body);
+    publish_send(call->ud);
+}
+
+struct publish_ok_view publish_newest(struct span publish_ok)
+{
+    struct publish_ok_view ok = publish_ok_view(publish_ok);
+    if (ok.count != 0) {
+        ok.base_offset += ok.count - 1;
+        return ok;
     }
+    uint64_t newest = 0;
+    VIEW_EACH (record_result, original, ok.exceptions) {
+        if (original.offset > newest) {
+            ok.base_offset = newest = original.offset;
+            ok.ts_us = original.has_ts_us ? original.ts_us : ok.ts_us;
+        }
+    }
+    return ok;
+}
+
+void publish_respond(struct publish *self, struct publish_ok_view newest)
+{
+    struct buf *out = &self->message;
+    bool is_duplicate = newest.count == 0 && newest.exceptions.count != 0;
+    record_json_begin(out, newest.base_offset, newest.ts_us);
+    buf_append_text(out, is_duplicate ? "\"duplicate\": true}\n" : "\"duplicate\": false}\n");
+    if (self->is_of_topic) {
+        api_add_partition(out, newest.partition);
+    }
+    web_respond(self->call, 200, WEB_JSON, buf_span(out));
 }
 
 static void one_answer(struct web_call *call, const struct gateway_answer *answer)
 {
-    struct publish *self = call->ud;
-    struct buf *out = &self->message;
-    if (answer->type != BODY(PUBLISH_OK)) {
-        return;
+    if (answer->type == BODY(PUBLISH_OK)) {
+        publish_respond(call->ud, publish_newest(answer->body));
     }
-    struct publish_ok_view ok = publish_ok_view(answer->body);
-    VIEW_EACH (record_result, original, ok.exceptions) {
-        ok.base_offset = original.has_offset ? original.offset : ok.base_offset;
-        ok.ts_us = original.has_ts_us ? original.ts_us : ok.ts_us;
-    }
-    record_json_begin(out, ok.base_offset, ok.ts_us);
-    buf_append_text(out, ok.exceptions.count != 0 ? "\"duplicate\": true}\n"
-                                                  : "\"duplicate\": false}\n");
-    if (self->is_of_topic) {
-        api_add_partition(out, ok.partition);
-    }
-    web_respond(call, 200, WEB_JSON, buf_span(out));
 }
 
 static void timer_body(struct web_call *call, struct span body)
@@ -346,6 +315,10 @@ static bool read_line(struct publish *self)
                           "limits.record", headers, &record)) {
         return false;
     }
+    if (self->is_append && record.key.size != 0 && !span_equal(record.key, self->key)) {
+        api_lines_refuse(&self->lines, ERR_BAD_REQUEST, "it has another key than the path");
+        return false;
+    }
     buf_set(&self->scratch, buf_span(&self->headers));
     for (size_t i = 0; i < record.header_count; i++) {
         batch_header_append(&self->scratch, headers[i].name, headers[i].value);
@@ -365,6 +338,25 @@ static bool read_line(struct publish *self)
         api_lines_refuse(&self->lines, ERR_TOO_LARGE, "it is larger than limits.record");
     }
     return self->lines.error == 0;
+}
+
+bool publish_add_lines(struct publish *self, struct span body)
+{
+    api_lines_add(&self->lines, body);
+    api_lines_add(&self->lines, (struct span){0});
+    while (read_line(self)) {
+        buf_append(&self->message, buf_span(&self->next));
+        buf_reset(&self->next);
+    }
+    if (self->lines.error != 0) {
+        web_fail(self->call, self->lines.error, buf_text(&self->lines.problem));
+        return false;
+    }
+    if (self->message.size == 0) {
+        web_fail(self->call, ERR_BAD_REQUEST, "the body has no record");
+        return false;
+    }
+    return true;
 }
 
 /* Add lines to the batch. Returns true if it is full. */
@@ -395,7 +387,7 @@ static void send_lines(struct publish *self)
     self->sent_lines = self->lines.number - (self->next.size != 0);
     self->is_open = true;
     self->is_due = false;
-    send_batch(self);
+    publish_send(self);
 }
 
 static void add_counts(const struct publish *self, struct buf *out)
@@ -489,8 +481,7 @@ static void count_stored(struct publish *self, struct publish_ok_view ok)
     self->stored_lines = self->sent_lines;
 }
 
-/* Later batches must not go to another stream of this name. */
-static void pin_stream(struct publish *self)
+void publish_pin_stream(struct publish *self)
 {
     const struct catalog_stream *stream = api_stream_of(self->call);
     if (stream != NULL && uuid_is_nil(&self->stream_id)) {
@@ -527,7 +518,7 @@ static void lines_answer(struct web_call *call, const struct gateway_answer *ans
             return;
         }
         count_stored(self, publish_ok_view(answer->body));
-        pin_stream(self);
+        publish_pin_stream(self);
     }
     if (answer->corr != 0) {
         self->is_open = false;
@@ -574,8 +565,7 @@ static void lines_problem(struct web_call *call, struct buf *out)
     }
 }
 
-/* Returns NULL after web_fail. */
-static struct publish *publish_new(struct web_call *call, const struct web_events *events)
+struct publish *publish_new(struct web_call *call, const struct web_events *events)
 {
     struct publish *self = web_use_state(call, events, sizeof(*self));
     self->call = call;
@@ -583,7 +573,7 @@ static struct publish *publish_new(struct web_call *call, const struct web_event
     wheel_timer_init(&self->timer, lines_linger, self);
     bool is_good = read_priority(self) && read_conditions(self) &&
                    api_key_and_headers(call, &self->key, &self->headers) && read_ttl(self) &&
-                   check_route(self);
+                   check_route(self) && web_param_uuid(call, "stream_id", &self->stream_id);
     return is_good ? self : NULL;
 }
 
@@ -616,92 +606,12 @@ static void publish(struct web_call *call)
         web_collect_body(call, call->frontd->settings->record_bytes_max, "limits.record");
     } else {
         self->has_length = web_header(call, "Content-Length") != NULL;
-        pin_stream(self);
-    }
-}
-
-/* --- keys --- */
-
-static void key_answer(struct web_call *call, const struct gateway_answer *answer)
-{
-    struct publish *self = call->ud;
-    struct api_tag tag;
-    struct batch_record record;
-    if (answer->type == BODY(PUBLISH_OK)) {
-        struct publish_ok_view ok = publish_ok_view(answer->body);
-        VIEW_EACH (record_result, original, ok.exceptions) {
-            ok.base_offset = original.offset;
-        }
-        pin_stream(self);
-        api_add_etag(
-            call, &(struct api_tag){self->stream_id, position_make(ok.partition, ok.base_offset)});
-        one_answer(call, answer);
-    } else if (answer->type == BODY(READ_OK)) {
-        api_key_of_answer(answer, &tag, &record);
-        if (!api_conditions_hold(call, &tag, false)) {
-            return;
-        }
-        self->stream_id = tag.stream_id;
-        self->key_offset = tag.offset;
-        buf_append(&self->message, buf_span(&self->record));
-        send_batch(self);
-    }
-}
-
-static void key_error(struct web_call *call, const struct gateway_answer *answer)
-{
-    const struct publish *self = call->ud;
-    if (answer->error == ERR_WRONG_OFFSET && self->reads_first) {
-        api_ask_key(call); /* it has changed since the look */
-    } else if (answer->error == ERR_STREAM_CHANGED && web_header(call, "If-Match") != NULL) {
-        web_fail_as(call, 412, answer->error, "If-Match: the tag belongs to another stream");
-    } else {
-        web_fail_with(call, answer->body);
-    }
-}
-
-static struct publish *key_begin(struct web_call *call)
-{
-    static const struct web_events events = {
-        .on_body = one_body, .on_answer = key_answer, .on_error = key_error, .on_end = publish_end};
-    const char *wanted = web_header(call, "If-Match");
-    const char *unwanted = web_header(call, "If-None-Match");
-    struct publish *self = publish_new(call, &events);
-    struct api_tag tag;
-    if (self == NULL) {
-        return NULL;
-    }
-    self->has_condition = wanted != NULL || unwanted != NULL;
-    if (wanted != NULL && unwanted == NULL && api_tag_parse(span_of(wanted), &tag)) {
-        self->stream_id = tag.stream_id;
-        self->key_offset = tag.offset;
-    } else {
-        self->reads_first = wanted != NULL || (unwanted != NULL && strcmp(unwanted, "*") != 0);
-        pin_stream(self);
-    }
-    return self;
-}
-
-static void put_key(struct web_call *call)
-{
-    if (key_begin(call) != NULL) {
-        web_collect_body(call, call->frontd->settings->record_bytes_max, "limits.record");
-    }
-}
-
-static void delete_key(struct web_call *call)
-{
-    struct publish *self = key_begin(call);
-    if (self != NULL) {
-        batch_extras_append(&self->headers, &(struct batch_record){.is_null = true});
-        one_body(call, span_of(""));
+        publish_pin_stream(self);
     }
 }
 
 static const struct web_route routes[] = {
-    {"PUT", "/v1/streams/{stream}/keys/{key}", put_key, NULL, WEB_BODY_IN_PIECES | WEB_TAGS},
-    {"DELETE", "/v1/streams/{stream}/keys/{key}", delete_key, NULL, WEB_TAGS},
-    {"POST", "/v1/streams/{stream}/records", publish, "key", WEB_BODY_IN_PIECES},
+    {"POST", "/v1/streams/{stream}/records", publish, "key stream_id", WEB_BODY_IN_PIECES},
     {"POST", "/v1/streams/{stream}/timers", set_timer, "key", WEB_BODY_IN_PIECES},
     {"PUT", "/v1/streams/{stream}/timers/{timer}", set_timer, "key", WEB_BODY_IN_PIECES},
     {0},

@@ -39,6 +39,7 @@ enum {
     TAIL_WAIT_MS = 3000,        /* short: a cut link shows only after it and timeouts.request */
     WAIT_MS_MAX = 300000,
     HELD_BYTES = 2 << 20,
+    REVERSED_BYTES_MAX = 16 << 20,
     POSITION_MS = 2000, /* between two IDs that stand for records which a filter has left out */
 };
 
@@ -64,7 +65,11 @@ struct reader {
     struct list of_tail;
     struct cursor at;
     uint64_t left; /* how many records it may still get */
-    uint64_t end;  /* JSON Lines: it stops before this offset */
+    uint64_t end;  /* it stops before this offset */
+    uint64_t to;   /* the offset that the parameter `to` stands for; UINT64_MAX: none */
+    bool seeks_to; /* the open Read only finds that offset; then it begins at `from` */
+    struct position from;
+    bool is_newest_first;
     bool is_events;
     bool may_wait;            /* JSON Lines: for the first record */
     struct wheel_timer timer; /* ends that wait */
@@ -162,6 +167,10 @@ static void reader_begin_topic(struct reader *self, struct position from)
 {
     struct api_topic_reader *topic = &self->topic;
     self->is_of_topic = true;
+    if (web_param(self->call, "to") != NULL || self->is_newest_first) {
+        web_fail(self->call, ERR_BAD_REQUEST,
+                 "to and newest_first need a single partition, such as NAME._p0");
+    }
     if (self->has_event_id) {
         partitions_cursor_at(&topic->cursor, self->at.offset);
         topic->stream_id = self->at.stream_id;
@@ -348,6 +357,30 @@ static void reader_hold(struct reader *self, struct span lines, uint64_t stream_
     }
 }
 
+/* Keep all lines, and at the end send them in reverse order. */
+static void reader_hold_all(struct reader *self, struct span lines)
+{
+    buf_append(&self->held, lines);
+    if (self->held.size > REVERSED_BYTES_MAX) {
+        web_fail(self->call, ERR_TOO_LARGE,
+                 "newest_first: the records have more than 16 MiB. Ask for fewer with from=-N");
+        return;
+    }
+    if (!web_keep_body(self->call, self->held.capacity) || self->at.offset < self->to) {
+        return;
+    }
+    LOCAL_BUF(reversed);
+    for (size_t end = self->held.size; end != 0;) {
+        const uint8_t *before = memrchr(self->held.data, '\n', end - 1);
+        size_t start = before != NULL ? (size_t) (before + 1 - self->held.data) : 0;
+        buf_append(&reversed, span_make(self->held.data + start, end - start));
+        end = start;
+    }
+    buf_release(&self->held);
+    reader_begin(self, self->at.offset);
+    web_write(self->call, buf_span(&reversed));
+}
+
 /* A watcher that begins at an offset continues the work of an earlier one. Returns false after
  * web_fail. */
 static bool reader_check_deletions(struct reader *self, const struct read_ok_view *page)
@@ -379,29 +412,38 @@ static void reader_take(struct reader *self, const struct read_ok_view *page, st
     self->has_gaps = self->has_gaps || page->table ||
                      (page->count != 0 ? page->next_offset - page->base_offset != page->count
                                        : page->next_offset < page->end_offset);
-    bool holds = (is_by_key(self) || (self->has_gaps && self->has_limit)) && !self->is_events &&
-                 !web_has_begun(call);
+    bool holds =
+        (is_by_key(self) || self->is_newest_first || (self->has_gaps && self->has_limit)) &&
+        !self->is_events && !web_has_begun(call);
+    uint64_t end_offset = min_u64(page->end_offset, self->to);
+    if (self->is_newest_first) {
+        self->end = self->to = end_offset; /* else later records would join the last N */
+    }
+    self->may_wait = self->may_wait && page->next_offset < self->to;
     if (!web_has_begun(call)) {
         (void) uuid_from_bytes(page->stream_id, &self->at.stream_id); /* logd sends 16 bytes */
         self->at.offset = page->count != 0 ? page->base_offset : page->next_offset;
         if (!holds && (page->count != 0 || !self->may_wait)) {
-            reader_begin(self, page->end_offset);
+            reader_begin(self, end_offset);
         }
     } else if (self->last_per_key && !self->is_events) {
-        self->end = page->end_offset; /* else a key that has changed meanwhile would be missing */
+        self->end = end_offset; /* else a key that has changed meanwhile would be missing */
     }
     /* Decided before the page is written, so that logd reads while the client does. */
     bool has_room = web_has_room(call);
     bool is_in_step = self->is_events && events.size != 0; /* with the other readers of a tail */
-    if (is_in_step && !is_by_key(self) && self->left >= page->count) {
+    if (is_in_step && !is_by_key(self) && self->left >= page->count &&
+        page->next_offset <= self->end) {
         self->left -= page->count;
         self->told = self->at.offset = page->next_offset;
     } else {
         page_write(page, self, &readers->text);
         events = buf_span(&readers->text);
     }
-    if (holds) {
-        reader_hold(self, events, page->end_offset);
+    if (self->is_newest_first) {
+        reader_hold_all(self, events);
+    } else if (holds) {
+        reader_hold(self, events, end_offset);
     } else {
         web_write(call, events);
     }
@@ -415,7 +457,7 @@ static void reader_take(struct reader *self, const struct read_ok_view *page, st
          loop_now_ms(call->frontd->loop) - self->told_ms >= POSITION_MS)) {
         reader_tell_position(self); /* or retention might pass the offset where it resumes */
     }
-    if (web_has_begun(call) && (self->left == 0 || self->at.offset == self->end)) {
+    if (web_has_begun(call) && (self->left == 0 || self->at.offset >= self->end)) {
         web_end(call);
     } else if (has_room &&
                ((!is_in_step && self->at.offset < page->end_offset) || !tail_join(self))) {
@@ -439,12 +481,23 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
     reader_stop_waiting(ud);
 }
 
+/* Take the page that begins at the position `to`, and start to read. */
+static void reader_found_end(struct reader *self, struct read_ok_view page)
+{
+    self->seeks_to = false;
+    self->end = self->to = page.count != 0 ? page.base_offset : page.next_offset;
+    (void) uuid_from_bytes(page.stream_id, &self->at.stream_id); /* logd sends 16 bytes */
+    reader_ask(self, self->from);
+}
+
 static void reader_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct reader *self = call->ud;
-    if (answer->type == BODY(READ_OK) && read_ok_view(answer->body).has_cursor) {
+    if (answer->type == BODY(READ_OK) && self->seeks_to) {
+        reader_found_end(self, read_ok_view(answer->body));
+    } else if (answer->type == BODY(READ_OK) && read_ok_view(answer->body).has_cursor) {
         if (!self->is_of_topic) { /* the catalogue had not shown the topic yet */
-            reader_begin_topic(self, self->topic.from);
+            reader_begin_topic(self, self->from);
         }
         api_topic_take(call, &self->topic, answer);
     } else if (answer->type == BODY(READ_OK) && self->is_of_topic) {
@@ -503,6 +556,48 @@ static bool read_from(struct reader *self, struct position *ret_from)
     return true;
 }
 
+/* Read the parameter stream_id, after read_from. Returns false after web_fail. */
+static bool read_stream_id(struct reader *self)
+{
+    const struct uuid *known = self->has_event_id ? &self->at.stream_id : &self->topic.stream_id;
+    struct uuid id = *known;
+    if (!web_param_uuid(self->call, "stream_id", &id)) {
+        return false;
+    }
+    if (!uuid_is_nil(known) && !uuid_equal(known, &id)) {
+        web_fail(self->call, ERR_STREAM_CHANGED,
+                 "stream_id: the event's ID or the cursor belongs to another stream");
+        return false;
+    }
+    self->at.stream_id = self->topic.stream_id = id;
+    return true;
+}
+
+/* Read the parameters `to` and newest_first, after all others. Returns false after web_fail. */
+static bool read_end(struct reader *self, struct position *ret_to)
+{
+    struct web_call *call = self->call;
+    const char *text = web_param(call, "to");
+    bool waits = self->is_events || self->may_wait;
+    const char *problem = NULL;
+    *ret_to = (struct position){RAILGUN__START__AT__AT_OFFSET, UINT64_MAX};
+    if (!web_param_flag(call, "newest_first", &self->is_newest_first)) {
+        return false;
+    }
+    if (text != NULL && position_parse(text, ret_to) != 0) {
+        problem = "to: must be latest, an offset, -N or @TIME (@2026-11-20T21:40:22Z)";
+    } else if (waits && ret_to->at != RAILGUN__START__AT__AT_OFFSET) {
+        problem = "to: with wait or events, it must be an offset";
+    } else if (self->is_newest_first && (waits || self->has_limit || self->last_per_key)) {
+        problem = "newest_first does not work with limit, wait, last_per_key or events. For the "
+                  "last N records, give from=-N";
+    }
+    if (problem != NULL) {
+        web_fail(call, ERR_BAD_REQUEST, problem);
+    }
+    return problem == NULL;
+}
+
 static const char *filter_problem(struct span text)
 {
     if (text.size == 0 || text.data[text.size - 1] == '.' || text.data[text.size - 1] == ',') {
@@ -540,7 +635,7 @@ static struct reader *reader_new(struct web_call *call)
     static const struct web_events events = {
         .on_answer = reader_answer, .on_room = reader_room, .on_end = reader_end};
     struct reader *self = web_use_state(call, &events, sizeof(*self));
-    *self = (struct reader){.call = call, .left = UINT64_MAX, .end = UINT64_MAX};
+    *self = (struct reader){.call = call, .left = UINT64_MAX, .end = UINT64_MAX, .to = UINT64_MAX};
     list_init(&self->of_tail);
     wheel_timer_init(&self->timer, reader_on_timer, self);
     return self;
@@ -549,26 +644,37 @@ static struct reader *reader_new(struct web_call *call)
 static void read_records(struct web_call *call)
 {
     struct reader *self = reader_new(call);
-    struct position from;
+    struct position to;
     uint64_t wait_ms = 0;
-    if (!read_from(self, &from) || !api_check_keys(call) || !read_keys(self) ||
-        !web_param_number(call, "limit", UINT64_MAX, &self->left) ||
+    if (!read_from(self, &self->from) || !read_stream_id(self) || !api_check_keys(call) ||
+        !read_keys(self) || !web_param_number(call, "limit", UINT64_MAX, &self->left) ||
         !web_param_duration(call, "wait", WAIT_MS_MAX, &wait_ms)) {
         return;
     }
     self->is_events = web_header_has(call, "Accept", WEB_EVENTS);
     self->may_wait = !self->is_events && wait_ms != 0 && self->left != 0;
     self->has_limit = self->left != UINT64_MAX;
+    if (!read_end(self, &to)) {
+        return;
+    }
     self->is_watcher =
         self->last_per_key && (self->is_events || (self->may_wait && !self->has_limit));
-    self->start_offset = from.at == RAILGUN__START__AT__AT_OFFSET ? from.value : 0;
+    self->start_offset = self->from.at == RAILGUN__START__AT__AT_OFFSET ? self->from.value : 0;
     /* else a client that gives up counts until the wait or the search is over */
     call->ends_with_client = self->may_wait || is_by_key(self);
     if (self->may_wait) {
         loop_timer_start(call->frontd->loop, &self->timer, wait_ms);
         self->topic.until_ms = loop_now_ms(call->frontd->loop) + wait_ms;
     }
-    reader_ask(self, from);
+    self->seeks_to = to.at != RAILGUN__START__AT__AT_OFFSET;
+    if (self->seeks_to) {
+        LOCAL_BUF(read);
+        put_read(&read, span_of(web_param(call, "stream")), &self->at.stream_id, to, 1, 1);
+        web_ask(call, 0, BODY(READ), buf_span(&read));
+        return;
+    }
+    self->end = self->to = to.value;
+    reader_ask(self, self->from);
 }
 
 static void *readers_open(struct frontd *frontd)
@@ -581,7 +687,7 @@ static void *readers_open(struct frontd *frontd)
 
 static const struct web_route routes[] = {
     {"GET", "/v1/streams/{stream}/records", read_records,
-     "from limit wait filter key last_per_key lastEventId", 0},
+     "from to stream_id limit wait filter key last_per_key newest_first lastEventId", 0},
     {0},
 };
 

@@ -1,5 +1,5 @@
 /* records: the HTTP routes that publish (publish.c), read (read.c) and remove (remove.c) the
- * records of a stream, and that get a key (keys.c). */
+ * records of a stream, and that get and write a key (keys.c, key_write.c). */
 #ifndef FRONTD_HTTP_API_RECORDS_H
 #define FRONTD_HTTP_API_RECORDS_H
 

@@ -294,14 +294,11 @@ static void delete_one(struct web_call *call)
     static const struct web_events events = {.on_answer = deleted};
     LOCAL_BUF(message);
     call->events = &events;
-    const char *pin = web_param(call, "stream_id");
-    struct uuid id;
+    struct uuid id = {0};
     bool is_now = false;
-    if (pin != NULL && uuid_parse(span_of(pin), &id) != 0) {
-        web_fail(call, ERR_BAD_REQUEST, "stream_id: must be the ID of a stream");
-    } else if (web_param_flag(call, "now", &is_now)) {
+    if (web_param_uuid(call, "stream_id", &id) && web_param_flag(call, "now", &is_now)) {
         VIEW_WRITE(&message, delete, .now = is_now,
-                   .stream_id = pin != NULL ? uuid_span(&id) : span_of(""));
+                   .stream_id = uuid_is_nil(&id) ? span_of("") : uuid_span(&id));
         ask_about(call, BODY(DELETE), &message);
     }
 }

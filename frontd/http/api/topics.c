@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
+#include "common/bus/bus.h"
 #include "common/show/record_json.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
@@ -29,20 +30,26 @@ static struct span param(const struct web_call *call, const char *name)
     return span_or_empty(web_param(call, name));
 }
 
-/* Send a frame that is `body`, then the request's body as an EsMessage. */
-static void ask_with_message(struct web_call *call, uint32_t type, struct buf *body)
+/* Send a frame that is `body`, then the request's body as an EsMessage: as its payload, or as the
+ * text of a failure. */
+static void ask_with_message(struct web_call *call, uint32_t type, struct buf *body,
+                             bool is_failure)
 {
     LOCAL_BUF(headers);
     struct span key = {0};
+    if (is_failure) {
+        es_header_append(&headers, span_of(REPLY_FAILURE_HEADER), reply_failure_cut(call->body));
+    }
     if (api_key_and_headers(call, &key, &headers)) {
-        es_append(body, param(call, "topic"), call->body, key, buf_span(&headers),
-                  (struct span){0});
+        es_append(body, param(call, "topic"), is_failure ? span_of("") : call->body, key,
+                  buf_span(&headers), (struct span){0});
         web_ask(call, 0, type, buf_span(body));
     }
 }
 
-/* Append a message as `adminctl es sub -o json` writes it. A reply has no topic. */
-static void append_message(struct buf *out, struct span message, bool is_reply)
+/* Append a message as `adminctl es sub -o json` writes it. A reply has no topic.
+ * `left_ms` is the time until a request's deadline; 0: it has none. */
+static void append_message(struct buf *out, struct span message, bool is_reply, uint64_t left_ms)
 {
     struct es_message_view view = es_message_view(message);
     struct span reply_to = view.reply_to;
@@ -54,6 +61,9 @@ static void append_message(struct buf *out, struct span message, bool is_reply)
     if (reply_to.size != 0) {
         record_json_field(out, "reply_to", reply_to);
         buf_append_text(out, ", ");
+    }
+    if (left_ms != 0) {
+        buf_printf(out, "\"time_left_ms\": %" PRIu64 ", ", left_ms);
     }
     record_json_end(out, view.key, message, view.payload);
 }
@@ -197,6 +207,18 @@ static void append_event(struct buf *out, struct span event)
     }
 }
 
+/* Append a message as an event, unless it is a request whose deadline has passed. */
+static void append_delivery(struct buf *out, struct span message)
+{
+    uint64_t due_ms = es_message_view(message).due_ms;
+    uint64_t now_ms = due_ms != 0 ? bus_clock_ms() : 0;
+    if (due_ms == 0 || due_ms > now_ms) {
+        buf_append_text(out, "data: ");
+        append_message(out, message, false, due_ms - now_ms);
+        buf_append_byte(out, '\n');
+    }
+}
+
 /* The subscription sends only what the connection has room for, and queues or drops the rest. */
 static void subscription_answer(struct web_call *call, const struct gateway_answer *answer)
 {
@@ -215,9 +237,7 @@ static void subscription_answer(struct web_call *call, const struct gateway_answ
     }
     struct view_list messages = es_deliver_view(rest).messages;
     while (answer->type == BODY(ES_DELIVER) && view_next_bytes(&messages, &message)) {
-        buf_append_text(&out, "data: ");
-        append_message(&out, message, false);
-        buf_append_byte(&out, '\n');
+        append_delivery(&out, message);
     }
     web_write(call, buf_span(&out));
 }
@@ -293,7 +313,7 @@ static void request_take_reply(struct web_call *call, struct span message, struc
     } else if (is_single) {
         web_respond(call, 200, "application/octet-stream", es_message_view(message).payload);
     } else {
-        append_message(&line, message, true);
+        append_message(&line, message, true, 0);
         web_begin(call, WEB_JSON_LINES);
         web_write(call, buf_span(&line));
     }
@@ -343,7 +363,7 @@ static void request(struct web_call *call)
         call->ends_with_client = timeout_ms != 0;                /* it may be long */
         VIEW_WRITE(&body, request, WITH(exchange, param(call, "exchange")),
                    WITH(timeout_ms, (uint32_t) timeout_ms), WITH(max_replies, (uint32_t) replies));
-        ask_with_message(call, BODY(REQUEST), &body);
+        ask_with_message(call, BODY(REQUEST), &body, false);
     }
 }
 
@@ -358,9 +378,12 @@ static void reply(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = reply_answer};
     LOCAL_BUF(body);
+    bool is_failure = false;
     call->events = &events;
-    pb_append_bytes(&body, REPLY__REPLY_TO, param(call, "address"));
-    ask_with_message(call, BODY(REPLY), &body);
+    if (web_param_flag(call, "fail", &is_failure)) {
+        pb_append_bytes(&body, REPLY__REPLY_TO, param(call, "address"));
+        ask_with_message(call, BODY(REPLY), &body, is_failure);
+    }
 }
 
 static const struct web_route routes[] = {
@@ -368,7 +391,7 @@ static const struct web_route routes[] = {
     {"GET", "/v1/topics/{topic}", subscribe,
      "exchange group prefer_near sticky policy max_messages", WEB_VIEWER},
     {"POST", "/v1/requests/{topic}", request, "exchange key timeout replies", 0},
-    {"POST", "/v1/replies/{address}", reply, "key", 0},
+    {"POST", "/v1/replies/{address}", reply, "key fail", 0},
     {0},
 };
 

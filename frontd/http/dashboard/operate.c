@@ -85,6 +85,15 @@ static void put_number(struct buf *body, uint32_t field, struct web_call *call, 
     }
 }
 
+/* The same for the parameter stream_id. */
+static void put_stream_id(struct buf *body, uint32_t field, struct web_call *call)
+{
+    struct uuid id = {0};
+    if (web_param_uuid(call, "stream_id", &id) && !uuid_is_nil(&id)) {
+        pb_append_bytes(body, field, uuid_span(&id));
+    }
+}
+
 /* --- the cluster --- */
 
 static void get_cluster(struct web_call *call)
@@ -229,8 +238,6 @@ static void get_users(struct web_call *call)
 /* With `before`, a request that is repeated removes nothing more. A topic needs `keep`. */
 static void post_purge(struct web_call *call)
 {
-    const char *pin = web_param(call, "stream_id");
-    struct uuid id;
     LOCAL_BUF(body);
     put_text(&body, PURGE__STREAM, call, "stream");
     size_t size = body.size;
@@ -243,11 +250,8 @@ static void post_purge(struct web_call *call)
         web_fail(call, ERR_BAD_REQUEST,
                  "before: must be the first offset that stays. Or give keep, the number of records "
                  "that stay");
-    } else if (pin != NULL && uuid_parse(span_of(pin), &id) != 0) {
-        web_fail(call, ERR_BAD_REQUEST, "stream_id: must be the ID of a stream");
-    } else if (pin != NULL) {
-        pb_append_bytes(&body, PURGE__STREAM_ID, uuid_span(&id));
     }
+    put_stream_id(&body, PURGE__STREAM_ID, call);
     ask(call, BODY(PURGE), &body);
 }
 
@@ -302,7 +306,22 @@ static void post_seek(struct web_call *call)
     }
     pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SEEK);
     gateway_put_start(&body, GROUP_CONTROL__TO, to.at, to.value);
+    put_stream_id(&body, GROUP_CONTROL__STREAM_ID, call);
     ask_group(call, BODY(GROUP_CONTROL), &body);
+}
+
+static void post_floor(struct web_call *call)
+{
+    const char *note = web_param(call, "note");
+    uint64_t floor = 0;
+    LOCAL_BUF(body);
+    if (web_param(call, "offset") == NULL) {
+        web_fail(call, ERR_BAD_REQUEST, "offset: must be the last offset that is done, or 0");
+    } else if (web_param_number(call, "offset", INT64_MAX, &floor)) {
+        VIEW_WRITE(&body, group_control, WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR),
+                   WITH(floor, floor), .has_note = note != NULL, .note = span_or_empty(note));
+        ask_group(call, BODY(GROUP_CONTROL), &body);
+    }
 }
 
 static void get_dead_letters(struct web_call *call)
@@ -389,7 +408,8 @@ static const struct web_route routes[] = {
     {"GET", GROUP "/pending", get_pending, "after limit", 0},
     {"POST", GROUP "/pause", post_pause, NULL, 0},
     {"POST", GROUP "/resume", post_resume, "accept_loss", 0},
-    {"POST", GROUP "/seek", post_seek, "to allow_data_loss all_partitions dry_run", 0},
+    {"POST", GROUP "/seek", post_seek, "to stream_id allow_data_loss all_partitions dry_run", 0},
+    {"POST", GROUP "/floor", post_floor, "offset note", 0},
     {"GET", GROUP "/dead-letters", get_dead_letters, "after limit", 0},
     {"POST", GROUP "/dead-letters/replay", post_replay, "offsets", 0},
     {"POST", GROUP "/dead-letters/drop", post_drop, "offsets", 0},

@@ -219,6 +219,9 @@ const char *web_condition_problem(const struct web_client *self)
         if (strcasecmp(name, "Railgun-Expected-Offset") == 0 && !is_get && !is_publish) {
             return "Railgun-Expected-Offset works only with a publish to a stream";
         }
+        if (strcasecmp(name, "Railgun-Stream-Id") == 0 && is_get) {
+            return "Railgun-Stream-Id is a header of responses: use the parameter stream_id";
+        }
     }
     return NULL;
 }
@@ -369,5 +372,15 @@ bool web_param_flag(struct web_call *call, const char *name, bool *ret_is_set)
         return true;
     }
     web_fail(call, ERR_BAD_REQUEST, STR_FORMAT(128, "%s: must be true or false", name));
+    return false;
+}
+
+bool web_param_uuid(struct web_call *call, const char *name, struct uuid *id)
+{
+    const char *text = web_param(call, name);
+    if (text == NULL || (uuid_parse(span_of(text), id) == 0 && !uuid_is_nil(id))) {
+        return true;
+    }
+    web_fail(call, ERR_BAD_REQUEST, STR_FORMAT(128, "%s: must be the ID of a stream", name));
     return false;
 }

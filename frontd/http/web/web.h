@@ -37,6 +37,7 @@
 #include "common/base/buf.h"
 #include "common/base/payload.h"
 #include "common/base/span.h"
+#include "common/base/uuid.h"
 
 #include "frontd/gateway/gateway.h"
 
@@ -125,6 +126,8 @@ bool web_param_number(struct web_call *call, const char *name, uint64_t max, uin
 bool web_param_duration(struct web_call *call, const char *name, uint64_t max_ms, uint64_t *ms);
 /* The same for true or false. Without a value it is true, and if it is absent, false. */
 bool web_param_flag(struct web_call *call, const char *name, bool *ret_is_set);
+/* The same for the ID of a stream. If it is absent, *id stays. */
+bool web_param_uuid(struct web_call *call, const char *name, struct uuid *id);
 /* The first header with this name, in any case; NULL: absent. */
 const char *web_header(const struct web_call *call, const char *name);
 /* Visit all headers. *cursor begins at 0. */

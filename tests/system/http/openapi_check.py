@@ -160,7 +160,10 @@ def succeed(method: str, path: str) -> Response:
         headers = {"Railgun-After": "1d"} if method == "POST" else {}
         return was_set if method == "PUT" else call(method, url, headers)
     if path.endswith("/keys/{key}"):
-        call("POST", "/v1/streams/orders/records?key=k")
+        newest = call("POST", "/v1/streams/orders/records?key=k").json()["offset"]
+        url += f"?if_offset={newest}" * (method == "POST")
+    if path == f"{GROUP}/floor":
+        return call(method, "/v1/streams/orders/groups/reader/floor?offset=1")
     if (method, path) == ("DELETE", "/v1/streams/{stream}/records"):
         url += "?key=k"
     queries = {f"{GROUP}/seek": "?to=first", f"{GROUP}/dead-letters/replay": "?offsets=all",

@@ -1,5 +1,5 @@
 /* HTTP on the client port: the server, and the routes of streams. The clients are in http_cases.py,
- * and in openapi_check.py. */
+ * event_cases.py and openapi_check.py. */
 /* @rooms frontd/http/web frontd/http/api */
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,6 +27,13 @@ static void run_case(struct node *node, const char *name)
     char folder[4096];
     run_script(node_path(node, "", folder), "http_cases.py", name);
     node_down(&node);
+}
+
+static void run_event_case(const char *name)
+{
+    char folder[4096];
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    run_script(node_path(node, "", folder), "event_cases.py", name);
 }
 
 TEST_WITHIN(http_manages_streams_and_groups_with_the_json_of_adminctl, LONG)
@@ -62,6 +69,31 @@ TEST_WITHIN(http_reads_and_follows_by_filter_and_key, LONG)
 TEST_WITHIN(http_works_through_a_keyed_group_and_commits_outputs_once, LONG)
 {
     run_case(NODE_UP(), "processing");
+}
+
+TEST_WITHIN(http_appends_all_or_nothing_to_a_key_and_ignores_no_condition, LONG)
+{
+    run_event_case("appends");
+}
+
+TEST_WITHIN(http_commits_an_append_only_if_its_key_has_the_offset, LONG)
+{
+    run_event_case("commits");
+}
+
+TEST_WITHIN(http_reads_end_before_the_position_to, LONG)
+{
+    run_event_case("ends");
+}
+
+TEST_WITHIN(http_reads_the_last_records_of_a_key_newest_first, LONG)
+{
+    run_event_case("histories");
+}
+
+TEST_WITHIN(http_refuses_a_saved_offset_of_a_replaced_stream, LONG)
+{
+    run_event_case("positions");
 }
 
 TEST_WITHIN(http_events_of_a_burst_reach_many_readers_within_the_limit_of_output, LONG)

@@ -6,6 +6,8 @@
 
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "common/base/str.h"
 
@@ -163,4 +165,43 @@ TEST_WITH(topics, a_reply_keeps_its_headers_and_a_failure_is_no_success)
     ck_assert(process_wait(&curl, 60));
     ck_assert_int_eq(curl.exit, 0);
     process_release(&curl);
+}
+
+TEST_WITH(topics, a_responder_over_http_fails_a_request_with_a_text)
+{
+    struct caller responder CLOSED_BY(caller_release) = caller_of(topics->node, NODE_FRONTD);
+    char address[512];
+    listen_to(&topics->listener, "topics/price");
+    caller_start(&topics->sender, "requests/price?timeout=1m", "fig");
+    caller_await(&topics->listener, "\"fig\"}");
+    caller_text(&topics->listener, "reply_to", 0, address);
+    EXPECT(&responder, STR_FORMAT(600, "replies/%s?fail", address), "no figs", 204, "");
+    ck_assert_int_eq(caller_finish(&topics->sender), 502);
+    ck_assert(process_said(&topics->sender.said, "\"detail\":\"no figs\""));
+}
+
+TEST_WITH(topics, a_subscriber_over_http_sees_the_time_left_and_gets_no_expired_request)
+{
+    struct caller *sender = &topics->sender;
+    char file[4096];
+    char path[4096];
+    (void) snprintf(file, sizeof(file), "@%.4000s", node_path(topics->node, "lines", path));
+    node_expect(topics->node,
+                "yes \"{\\\"payload\\\": \\\"$(printf %04000d 0)\\\"}\" | head -n 5000 > $D/lines",
+                OK);
+    listen_to(&topics->listener, "topics/a");
+    /* the request expires in the subscription's queue, behind a full connection */
+    ck_assert_int_eq(kill(topics->listener.said.pid, SIGSTOP), 0);
+    sender->header = LINES;
+    EXPECT(sender, "topics/a", file, 200, "\"published\":5000");
+    sender->header = NULL;
+    EXPECT(sender, "requests/a?timeout=10ms", "expired", 504, "RS_TIMEOUT");
+    ck_assert_int_eq(kill(topics->listener.said.pid, SIGCONT), 0);
+    caller_start(sender, "requests/a?timeout=10m", "fresh");
+    caller_await(&topics->listener, "\"fresh\"}");
+    ck_assert(!process_said(&topics->listener.said, "expired"));
+    const char *field = strstr(buf_text(&topics->listener.said.out), "\"time_left_ms\": ");
+    ck_assert_ptr_nonnull(field);
+    uint64_t left_ms = strtoull(strchr(field, ' '), NULL, 10);
+    ck_assert(left_ms > 10 && left_ms <= 600000);
 }
