@@ -143,13 +143,13 @@ static int print_all(struct consuming *self, uint64_t count, uint64_t idle_ms, u
 static struct rg_nack nack_of(struct consuming *self, struct jobs *jobs, const struct job *job)
 {
     struct rg_nack nack = self->nack;
-    if (job->outcome == JOB_INTERRUPTED) {
+    if (job->task.outcome == TASK_INTERRUPTED) {
         return (struct rg_nack){.uncounted = true};
     }
     if (nack.delay_ms == RETRY_USUAL) {
         nack.delay_ms = member_retry_ms(&self->member, &job->record);
     }
-    if (job->outcome == JOB_SKIPPED) {
+    if (job->task.outcome == TASK_SKIPPED) {
         return nack;
     }
     nack.reason = nack.reason != NULL ? nack.reason : job->reason;
@@ -171,8 +171,9 @@ static int settle(struct consuming *self, struct jobs *jobs, const struct job *j
     uint64_t offset = job->record.offset;
     self->received++;
     self->redelivered += job->record.attempt > 1;
-    self->member.has_failed |= job->outcome == JOB_INTERRUPTED || job->outcome == JOB_FAILED;
-    if (job->outcome == JOB_DONE) {
+    self->member.has_failed |=
+        job->task.outcome == TASK_INTERRUPTED || job->task.outcome == TASK_FAILED;
+    if (job->task.outcome == TASK_DONE) {
         self->acked++;
         self->failures = 0;
         return job->is_stale ? 0 : rg_ack(self->member.consumer, offset, offset);
@@ -255,8 +256,8 @@ static int check(struct consuming *self, const char *nack_delay)
         return ctl_usage("consume: --format: %s", format_check(self->format));
     }
     bool has_command = self->member.command != NULL;
-    if (self->member.concurrency == 0 || self->member.concurrency > JOBS_PLACES_MAX) {
-        return ctl_usage("consume: --concurrency is between 1 and %d", JOBS_PLACES_MAX);
+    if (self->member.concurrency == 0 || self->member.concurrency > TASKS_MAX) {
+        return ctl_usage("consume: --concurrency is between 1 and %d", TASKS_MAX);
     }
     self->rejects_all = self->nack.reject && !has_command && self->nack_every == 0;
     if (nack_delay == NULL) {
@@ -273,8 +274,12 @@ static int check(struct consuming *self, const char *nack_delay)
 static struct consuming consuming = {
     .member = {.verb = "consume", .count = UINT64_MAX, .concurrency = 1}, .format = "%p\\n"};
 static const char *given_nack_delay;
+static const char *given_stream_id;
 static const struct option_spec consume_specs[] = {
     MEMBER_OPTIONS(&consuming.member),
+    {"stream-id", 0, OPTION_TEXT, &given_stream_id, "ID",
+     "fail if the stream has another ID. With --from OFFSET, continue at that saved offset: also a "
+     "group that exists moves there, but not forward while it has other members"},
     {"exec", 'e', OPTION_TEXT, &consuming.member.command, "CMD",
      "run CMD for each message (payload on its input): exit code 0 acknowledges it, any other "
      "returns it to the group"},
@@ -299,7 +304,11 @@ static const struct option_spec consume_specs[] = {
 
 static int cmd_consume(struct ctl *ctl)
 {
+    static struct uuid stream_id;
     consuming.member.ctl = ctl;
+    if (message_stream_id(given_stream_id, &stream_id, &consuming.member.stream_id) != 0) {
+        return CTL_USAGE;
+    }
     if (consuming.member.group == NULL && !consuming.member.options.ephemeral) {
         return ctl_usage("consume: -g GROUP is missing (to read without a group: %s)",
                          HINT("adminctl read %s", ctl->arguments[0]));
@@ -323,8 +332,8 @@ const struct command consume_commands[] = {
          "that the group was neither paused nor out of reach.",
      OPTIONS(consume_specs),
      .needs = "concurrency:exec nack-delay:exec,nack-every reason:exec,nack-every,reject",
-     .excludes = "format:exec,json reject:nack-delay,ephemeral",
-     PARTITIONS(.runs_once = true, .positions = "from"),
+     .excludes = "format:exec,json reject:nack-delay,ephemeral stream-id:on-gap",
+     PARTITIONS(.runs_once = true, .offsets = "stream-id", .positions = "from"),
      .run = cmd_consume},
     {0},
 };

@@ -189,15 +189,15 @@ static int settle(struct stage *self, const struct job *job)
 {
     const struct rg_record *record = &job->record;
     struct rg_nack nack = {.uncounted = true};
-    self->member.has_failed |= job->outcome != JOB_DONE;
+    self->member.has_failed |= job->task.outcome != TASK_DONE;
     if (job->is_stale) {
         return 0;
     }
-    if (job->outcome == JOB_DONE) {
-        commit(self, record, buf_span(&job->output));
+    if (job->task.outcome == TASK_DONE) {
+        commit(self, record, buf_span(&job->task.output));
         return 0;
     }
-    if (job->outcome == JOB_FAILED) {
+    if (job->task.outcome == TASK_FAILED) {
         nack = (struct rg_nack){.delay_ms = member_retry_ms(&self->member, record),
                                 .reason = job->reason};
         self->failed_commands++;

@@ -57,6 +57,15 @@ void pub_note_unread(struct pub *self, int error)
     }
 }
 
+void pub_note_encoding(const struct pub *self, const struct lines *lines)
+{
+    lines_note_encoding(lines, self->source != NULL ? self->source : "standard input");
+    if (lines->has_returns && !self->is_json) {
+        ctl_note("the lines end as on Windows, and each record now ends with \\r. Without it: "
+                 "adminctl pub -D '\\r\\n'");
+    }
+}
+
 struct rg_message pub_message(const struct pub *self, struct span line)
 {
     struct rg_message message = self->template;
@@ -352,6 +361,7 @@ struct pub_options {
     uint64_t rate;
     uint64_t priority;
     uint64_t next_offset;
+    uint64_t key_offset;
     bool once;
     bool no_stream;
     bool shows_all;
@@ -495,11 +505,7 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     } else if (!self->is_brief || !is_single || self->error == 0) { /* else the error says all */
         result = show(self, has_rest, us);
     }
-    lines_note_encoding(lines, self->source != NULL ? self->source : "standard input");
-    if (lines->has_returns && !self->is_json) {
-        ctl_note("the lines end as on Windows, and each record now ends with \\r. Without it: "
-                 "adminctl pub -D '\\r\\n'");
-    }
+    pub_note_encoding(self, lines);
     if (self->error == 0 && is_stopped) {
         ctl_note("stopped: the rest of the input was not published");
         return CTL_FAILED;
@@ -583,7 +589,7 @@ static int open_lines(const struct pub_options *options, struct lines *lines)
     return 0;
 }
 
-static struct pub_options given_options = {.next_offset = UINT64_MAX};
+static struct pub_options given_options = {.next_offset = UINT64_MAX, .key_offset = UINT64_MAX};
 static const struct option_spec pub_specs[] = {
     {"file", 'f', OPTION_TEXT, &given_options.path, "FILE",
      "publish the lines of FILE; - or nothing: of standard input"},
@@ -606,6 +612,9 @@ static const struct option_spec pub_specs[] = {
      "header of every record; may be given several times"},
     {"priority", 0, OPTION_NUMBER, &given_options.priority, "N",
      "0 (default) to 255: a group with --priorities delivers the highest first"},
+    {"if-offset", 0, OPTION_NUMBER, &given_options.key_offset, "N",
+     "with --key: store all lines or none, and only if the key's newest record has this offset; "
+     "0: only if the key has no record"},
     {"expect-offset", 0, OPTION_NUMBER, &given_options.next_offset, "N",
      "store only if the first line gets this offset and the others follow without a gap"},
     {"expect-no-stream", 0, OPTION_FLAG, &given_options.no_stream, NULL,
@@ -678,7 +687,9 @@ static int cmd_pub(struct ctl *ctl)
     if (self.priority != 0 && !self.sets_timers) {
         headers[self.template.header_count++] = rg_with_priority(self.priority);
     }
-    result = pub_run(&self, &expect, &lines);
+    result = given_options.key_offset != UINT64_MAX
+                 ? pub_append(&self, &lines, given_options.key_offset)
+                 : pub_run(&self, &expect, &lines);
     pub_close(&lines);
     if (result == 0 && self.is_brief && self.topic != NULL &&
         (given_options.key != NULL || given_options.key_delimiter != NULL)) {
@@ -701,12 +712,15 @@ const struct command pub_commands[] = {
          "replaces the one that has its name. See `adminctl timer`.",
      OPTIONS(pub_specs),
      .more_options = pub_timers_options,
-     .excludes = "whole:delimiter key:key-delimiter expect-no-stream:expect-last-id "
+     .needs = "if-offset:key",
+     .excludes = "if-offset:once,expect-offset,expect-no-stream,expect-last-id,fence,rate "
+                 "whole:delimiter key:key-delimiter expect-no-stream:expect-last-id "
                  "once:expect-offset,expect-no-stream,expect-last-id "
                  "expect-offset:expect-no-stream,expect-last-id "
                  "after,at,every,cron,zone,timer:"
-                 "once,expect-offset,expect-no-stream,expect-last-id,fence",
-     PARTITIONS(.runs_once = true, .offsets = "once expect-offset expect-no-stream expect-last-id"),
+                 "once,if-offset,expect-offset,expect-no-stream,expect-last-id,fence",
+     PARTITIONS(.runs_once = true,
+                .offsets = "once if-offset expect-offset expect-no-stream expect-last-id"),
      .run = cmd_pub},
     {0},
 };

@@ -3,6 +3,7 @@
 #include "common/base/hash.h"
 #include "common/base/key_filter.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
@@ -10,6 +11,7 @@
 #include "adminctl/base/position.h"
 #include "adminctl/messages/reading.h"
 #include "adminctl/records/format.h"
+#include "adminctl/records/message.h"
 #include "adminctl/spec/stored.h"
 
 #define FORMAT_OPTION(target)                                                                      \
@@ -24,12 +26,16 @@ static const char *given_from = "first";
 static const char *given_to;
 static uint64_t given_count = UINT64_MAX;
 static bool given_follow;
+static bool given_newest_first;
+static const char *given_stream_id;
 static struct rg_read_options given_options;
 static const char *given_key;
 static const char *given_format = "%p\\n";
 static const struct option_spec read_specs[] = {
     {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " POSITION_HELP},
     {"to", 0, OPTION_TEXT, &given_to, "WHERE", "stop before this place, in the same forms"},
+    {"stream-id", 0, OPTION_TEXT, &given_stream_id, "ID",
+     "fail if the stream has another ID; give it with an offset that you have saved"},
     {"count", 'n', OPTION_NUMBER, &given_count, "N", "at most N records"},
     {"follow", 'F', OPTION_FLAG, &given_follow, NULL, "at the end, wait for new records"},
     {"filter", 0, OPTION_TEXT, &given_options.filter, "MATCHERS",
@@ -37,6 +43,8 @@ static const struct option_spec read_specs[] = {
     {"key", 'k', OPTION_TEXT, &given_key, "KEY", "only records with exactly this key"},
     {"last-per-key", 0, OPTION_FLAG, &given_options.last_per_key, NULL,
      "only the newest record of each key"},
+    {"newest-first", 0, OPTION_FLAG, &given_newest_first, NULL,
+     "with --key: in reverse order; --from -N or --count N chooses the last N"},
     FORMAT_OPTION(&given_format),
 };
 
@@ -91,8 +99,36 @@ static int read_last_of_topic(struct ctl *ctl)
     return result;
 }
 
+static int read_newest_first(struct ctl *ctl)
+{
+    struct printing *printing = &reading.printing;
+    struct rg_records records = {0};
+    uint64_t count =
+        min_u64(given_count, reading.from.at == RG_START_LAST_N ? reading.from.value : UINT64_MAX);
+    int error = count != 0 ? rg_history(ctl->client, CURRENT_ADDRESS(ctl), given_options.key,
+                                        count != UINT64_MAX ? count : 0, &records)
+                           : 0;
+    if (error < 0) {
+        return CTL_FAIL_CALL(ctl, error, "cannot read stream '%s'", ctl->arguments[0]);
+    }
+    for (size_t i = 0; i < records.count; i++) {
+        bool is_null = printing->null_format != NULL && rg_record_is_null(records.items[i]);
+        const char *format = is_null ? printing->null_format : printing->format;
+        format_record_in(&printing->out, printing->json ? NULL : format, records.items[i],
+                         ctl->partitions->count > 1 ? &ctl->partitions->current : NULL);
+    }
+    rg_records_free(&records);
+    printing_flush(printing, 0);
+    buf_release(&printing->out);
+    return output_is_lost() ? CTL_FAILED : CTL_OK;
+}
+
 static int cmd_read(struct ctl *ctl)
 {
+    static struct uuid stream_id;
+    if (message_stream_id(given_stream_id, &stream_id, &reading.stream_id) != 0) {
+        return CTL_USAGE;
+    }
     if (ctl_start_parse(given_from, &reading.from) < 0) {
         return ctl_usage("read: --from is %s, not '%s'", CTL_START_FORMS, given_from);
     }
@@ -101,6 +137,10 @@ static int cmd_read(struct ctl *ctl)
     }
     if (given_to != NULL && given_follow && reading.to.at != RG_START_OFFSET) {
         return ctl_usage("read: with --follow, --to must be an offset");
+    }
+    if (given_newest_first && reading.from.at != RG_START_FIRST &&
+        reading.from.at != RG_START_LAST_N) {
+        return ctl_usage("read: with --newest-first, --from must be -N");
     }
     if (format_check(given_format) != NULL) {
         return ctl_usage("read: --format: %s", format_check(given_format));
@@ -132,6 +172,9 @@ static int cmd_read(struct ctl *ctl)
     if (shows_keys(ctl)) {
         reading.printing.format = "%K\\t%p\\n";
         reading.printing.null_format = "%K\\t(deleted)\\n";
+    }
+    if (given_newest_first) {
+        return read_newest_first(ctl);
     }
     return given_options.last_per_key && ctl->partitions->is_whole ? read_last_of_topic(ctl)
                                                                    : reading_run(&reading, ctl);
@@ -196,8 +239,9 @@ const struct command read_commands[] = {
              "partition after the other, and -N counts in each.\nExit code 1 if not all output "
              "could be written.",
      OPTIONS(read_specs),
-     .excludes = "format:json",
-     PARTITIONS(.runs_once = true, .positions = "from to"),
+     .needs = "newest-first:key",
+     .excludes = "format:json newest-first:to,follow,filter,last-per-key,stream-id",
+     PARTITIONS(.runs_once = true, .offsets = "stream-id newest-first", .positions = "from to"),
      .run = cmd_read},
     {.usage = "adminctl get STREAM KEY [--format TEXT]",
      .summary = "print the newest record of a key",

@@ -1,12 +1,7 @@
-/* jobs: see the header. Owns the running commands, and copies of their messages. Never settles a
- * message, and never waits for one command alone. */
+/* jobs: see the header. Owns the tasks, and copies of their messages. Never settles a message. */
 #include "adminctl/messages/jobs.h"
 
-#include <errno.h>
-#include <signal.h>
 #include <string.h>
-#include <sys/eventfd.h>
-#include <sys/wait.h>
 
 #include "client/consume/wakeup.h"
 #include "common/base/invariant.h"
@@ -14,10 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
-#include "common/show/words.h"
 
-#include "adminctl/records/exec.h"
-#include "adminctl/records/guard.h"
 #include "adminctl/records/message.h"
 
 enum { LOOK_MS = 100, START_AGAIN_MS = 1000 };
@@ -26,15 +18,11 @@ enum { LOOK_MS = 100, START_AGAIN_MS = 1000 };
 struct place {
     struct job job;
     struct list of_jobs;
-    bool is_queued;   /* strict order: it waits for an earlier job of its partition */
-    struct exec exec; /* pid 0: it is reaped */
-    int status;       /* from waitpid */
+    bool is_queued; /* strict order: it waits for an earlier job of its partition */
     uint64_t stamp;
-    uint64_t begun_ms;
     struct buf payload;
     struct buf key;
     struct buf raw;
-    struct buf reason;
 };
 
 struct jobs {
@@ -44,7 +32,7 @@ struct jobs {
     uint64_t place_count;
     uint64_t places_max;
     struct place *returned; /* the caller has its job; not in the list */
-    struct pollfd *waits;
+    struct tasks *tasks;
     uint64_t begun;
     uint64_t started_ms;
     uint64_t paused_until_ms;
@@ -53,115 +41,35 @@ struct jobs {
     int error;         /* of the consumer */
 };
 
-static int wakeup_of_signal;
-
-static void on_child(int number)
-{
-    int error = errno;
-    (void) number;
-    (void) eventfd_write(wakeup_of_signal, 1); /* it fails only far above 0 */
-    errno = error;
-}
-
 struct jobs *jobs_new(struct member *member, struct jobs_options options)
 {
-    const struct sigaction action = {.sa_handler = on_child, .sa_flags = SA_RESTART};
     struct jobs *self = MEM_NEW(struct jobs);
     self->member = member;
     self->options = options;
     self->places_max = max_u64(member->concurrency, 1);
-    self->waits = MEM_NEW_ARRAY(1 + self->places_max * EXEC_PIPES, struct pollfd);
+    self->tasks = tasks_new(self->places_max, member->max_work_ms, member->wakeup);
     list_init(&self->places);
-    wakeup_of_signal = member->wakeup;
-    (void) sigaction(SIGCHLD, &action, NULL); /* cannot fail */
-    if (!guard_start()) {
-        ctl_note("warning: cannot start " GUARD_NAME ", so commands run on if adminctl is killed");
-    }
     self->started_ms = self->busy_ms = ctl_now_ms();
     return self;
 }
 
 /* --- ending --- */
 
-/* Give a running job its outcome, and kill its command. Does not wait for the command, which may
- * hang in the kernel. */
-static void end(struct place *place, enum job_outcome outcome, const char *reason)
-{
-    if (place->job.outcome != JOB_RUNNING) {
-        return;
-    }
-    if (place->exec.pid > 0) {
-        guard_kill(place->exec.pid);
-        place->exec.pid = 0;
-    }
-    if (!place->is_queued) {
-        exec_close(&place->exec);
-    }
-    buf_append_text(&place->reason, reason);
-    place->job.outcome = outcome;
-}
-
-/* End a job whose command has exited, by the command's exit status and output. */
-static void judge(struct place *place)
-{
-    const struct exec *exec = &place->exec;
-    int status = place->status;
-    /* Ctrl-C ends the command, too */
-    enum job_outcome failed = message_is_stopped() ? JOB_INTERRUPTED : JOB_FAILED;
-    if (place->job.output.size > exec->output_max) {
-        end(place, failed,
-            STR_FORMAT(64, "the command printed more than %zu MiB", exec->output_max >> 20));
-    } else if (status == 0) {
-        end(place, JOB_DONE, "");
-    } else {
-        end(place, failed,
-            WIFEXITED(status)
-                ? STR_FORMAT(64, "the command failed with exit code %d", WEXITSTATUS(status))
-                : STR_FORMAT(96, "the command failed with signal %d (%s)", WTERMSIG(status),
-                             strsignal(WTERMSIG(status))));
-        buf_append_text(&place->reason, exec->line_size != 0 ? ": " : "");
-        words_escape(&place->reason, span_make(exec->line, exec->line_size), "");
-    }
-}
-
-static void reap(struct jobs *self)
-{
-    int status = 0;
-    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
-        LIST_EACH (struct place, place, &self->places, of_jobs) {
-            if (place->exec.pid == pid) {
-                guard_forget(pid);
-                place->exec.pid = 0;
-                place->status = status;
-            }
-        }
-    }
-}
-
 /* Serve the commands, until one is found that has ended. */
 static struct place *find_ended(struct jobs *self)
 {
-    uint64_t limit_ms = self->member->max_work_ms;
-    uint64_t now_ms = ctl_now_ms();
-    reap(self);
+    tasks_reap(self->tasks);
     LIST_EACH (struct place, place, &self->places, of_jobs) {
-        if (place->job.outcome == JOB_RUNNING && place->is_queued) {
+        if (!task_serve(&place->job.task)) {
             continue;
         }
-        if (place->job.outcome == JOB_RUNNING && !exec_pump(&place->exec) && place->exec.pid == 0) {
-            judge(place);
-        }
-        if (place->job.outcome == JOB_RUNNING && limit_ms != 0 &&
-            now_ms - place->begun_ms >= limit_ms) {
-            end(place, JOB_FAILED, "the handler took too long");
+        if (place->job.task.is_overdue) {
             ctl_note(
                 "DEADLINE: the command for offset %llu took longer than --max-work, and was "
                 "killed",
                 (unsigned long long) member_place(self->member, place->job.record.offset).offset);
         }
-        if (place->job.outcome != JOB_RUNNING) {
-            return place;
-        }
+        return place;
     }
     return NULL;
 }
@@ -173,8 +81,8 @@ static void interrupt(struct jobs *self, uint64_t first, uint64_t last, const ch
     LIST_EACH (struct place, place, &self->places, of_jobs) {
         struct job *job = &place->job;
         if (job->record.offset >= first && job->record.offset <= last &&
-            job->outcome == JOB_RUNNING) {
-            end(place, JOB_INTERRUPTED, "");
+            job->task.outcome == TASK_RUNNING) {
+            task_end(&place->job.task, TASK_INTERRUPTED, "");
             job->is_stale = true;
             if (!place->is_queued) {
                 ctl_note("the command for offset %llu was killed: %s",
@@ -200,13 +108,11 @@ static void drain(struct jobs *self)
 static void place_free(struct jobs *self, struct place *place)
 {
     if (place != NULL) {
-        end(place, JOB_INTERRUPTED, "");
+        task_release(&place->job.task);
         rg_job_end(self->member->consumer);
-        buf_release(&place->job.output);
         buf_release(&place->payload);
         buf_release(&place->key);
         buf_release(&place->raw);
-        buf_release(&place->reason);
         mem_free(place);
     }
 }
@@ -218,9 +124,7 @@ void jobs_destroy(struct jobs **self)
         LIST_POP_EACH (struct place, place, &(*self)->places, of_jobs) {
             place_free(*self, place);
         }
-        (void) signal(SIGCHLD, SIG_DFL); /* cannot fail */
-        guard_stop();
-        mem_free((*self)->waits);
+        tasks_destroy(&(*self)->tasks);
         MEM_FREE(*self);
     }
 }
@@ -245,16 +149,12 @@ static void start_command(struct jobs *self, struct place *place)
         {"RAILGUN_EPOCH", STR_FORMAT(32, "%llu", (unsigned long long) record->epoch)},
         {"RAILGUN_NULL", rg_record_is_null(record) ? "true" : ""},
         {"RAILGUN_KEY", record->key.data}};
-    place->exec = (struct exec){.input = record->payload,
-                                .output = self->options.output_max != 0 ? &place->job.output : NULL,
-                                .output_max = self->options.output_max,
-                                .is_guarded = true,
-                                .wants_error = true};
+    struct task *task = &place->job.task;
+    task->exec = (struct exec){.input = record->payload, .output_max = self->options.output_max};
     int error =
-        exec_start(&place->exec, self->member->command, variables, OPTIONS_COUNT(variables));
-    place->begun_ms = ctl_now_ms();
+        task_start(self->tasks, task, self->member->command, variables, OPTIONS_COUNT(variables));
     if (error != 0) {
-        end(place, JOB_INTERRUPTED, "");
+        task_end(task, TASK_INTERRUPTED, "");
         ctl_note("cannot start the command: %s; its message comes again", strerror(error));
         jobs_pause(self, START_AGAIN_MS);
     }
@@ -263,7 +163,7 @@ static void start_command(struct jobs *self, struct place *place)
 static void start(struct jobs *self, struct place *place)
 {
     if (self->options.skips != NULL && self->options.skips(self->options.ud, &place->job.record)) {
-        place->job.outcome = JOB_SKIPPED;
+        place->job.task.outcome = TASK_SKIPPED;
     } else {
         place->is_queued = false;
         start_command(self, place);
@@ -289,12 +189,12 @@ static void start_successor(struct jobs *self, const struct job *settled)
 {
     struct place *next = NULL;
     while ((next = find_in_order(self, settled->record.offset)) != NULL && next->is_queued &&
-           next->job.outcome == JOB_RUNNING) {
-        bool was_nacked = settled->outcome != JOB_DONE && !settled->is_stale;
+           next->job.task.outcome == TASK_RUNNING) {
+        bool was_nacked = settled->task.outcome != TASK_DONE && !settled->is_stale;
         next->job.is_stale = was_nacked || consumer_is_stale(self->member->consumer,
                                                              next->job.record.offset, next->stamp);
         if (next->job.is_stale || message_is_stopped()) {
-            end(next, JOB_INTERRUPTED, "");
+            task_end(&next->job.task, TASK_INTERRUPTED, "");
         } else {
             start(self, next);
         }
@@ -346,15 +246,7 @@ static bool begin(struct jobs *self)
 static void wait_for_news(struct jobs *self, uint64_t now_ms)
 {
     uint64_t wait_ms = self->paused_until_ms > now_ms ? self->paused_until_ms - now_ms : LOOK_MS;
-    nfds_t count = 1;
-    eventfd_t wakeups = 0;
-    self->waits[0] = (struct pollfd){.fd = self->member->wakeup, .events = POLLIN};
-    LIST_EACH (struct place, place, &self->places, of_jobs) {
-        count += place->is_queued ? 0 : exec_waits(&place->exec, self->waits + count);
-    }
-    /* whatever the results, the next turn looks at everything */
-    (void) poll(self->waits, count, (int) min_u64(wait_ms, LOOK_MS));
-    (void) eventfd_read(self->member->wakeup, &wakeups);
+    tasks_wait(self->tasks, min_u64(wait_ms, LOOK_MS));
 }
 
 int jobs_next(struct jobs *self, uint64_t wanted, const struct job **ret_job)
@@ -382,7 +274,7 @@ int jobs_next(struct jobs *self, uint64_t wanted, const struct job **ret_job)
         self->place_count--;
         job->is_stale |=
             consumer_is_stale(self->member->consumer, job->record.offset, place->stamp);
-        job->reason = buf_text(&place->reason);
+        job->reason = buf_text(&job->task.reason);
         *ret_job = job;
         return 0;
     }

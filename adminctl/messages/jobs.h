@@ -5,8 +5,7 @@
 #define ADMINCTL_MESSAGES_JOBS_H
 
 #include "adminctl/messages/member.h"
-
-enum { JOBS_PLACES_MAX = 1000 };
+#include "adminctl/messages/tasks.h"
 
 struct jobs_options {
     size_t output_max; /* 0: commands print to our standard output */
@@ -14,20 +13,11 @@ struct jobs_options {
     const void *ud;
 };
 
-enum job_outcome {
-    JOB_RUNNING,
-    JOB_DONE,
-    JOB_FAILED,
-    JOB_INTERRUPTED, /* it is not done, but the message is not to blame */
-    JOB_SKIPPED,
-};
-
 struct job {
     struct rg_record record; /* without its id */
-    enum job_outcome outcome;
+    struct task task;        /* with the outcome and the output */
     bool is_stale;      /* the message was taken back: settling it could hit its next delivery */
-    const char *reason; /* of JOB_FAILED */
-    struct buf output;
+    const char *reason; /* of TASK_FAILED */
 };
 
 struct jobs;

@@ -186,8 +186,8 @@ static int open_consumer(struct member *self, const char *stream, unsigned flags
     const char *name = self->ctl->arguments[0];
     self->options.on_event = on_event;
     self->options.ud = self;
-    int result = rg_consume_with(client, stream, self->group, &self->options, self->filter, flags,
-                                 &self->consumer);
+    int result = rg_consume_pinned(client, stream, self->stream_id, self->group, &self->options,
+                                   self->filter, flags, &self->consumer);
     if (result == RG_OK && self->command == NULL) { /* jobs.c limits commands */
         result = rg_consumer_limit_work(self->consumer, (uint32_t) self->max_work_ms);
     }

@@ -29,8 +29,9 @@ struct member {
     uint64_t prefetch;
     uint64_t priority;
     struct rg_consume_options options;
-    const char *command;  /* NULL: none */
-    uint64_t concurrency; /* of commands; 0: one at a time */
+    const uint8_t *stream_id; /* NULL: any */
+    const char *command;      /* NULL: none */
+    uint64_t concurrency;     /* of commands; 0: one at a time */
 
     /* set by member_join */
     const char *stream; /* as the library calls it: a whole topic, a partition, or a plain stream */

@@ -71,6 +71,9 @@ void pub_note_failure(struct pub *self, uint64_t line, uint64_t count, int error
 /* Record that the next line cannot be read. `error` is the result of lines_next. */
 void pub_note_unread(struct pub *self, int error);
 
+/* Warn if the input had a byte order mark, or the line ends of Windows. */
+void pub_note_encoding(const struct pub *self, const struct lines *lines);
+
 /* Make a record from a line, without its ID. Borrows the line. */
 struct rg_message pub_message(const struct pub *self, struct span line);
 
@@ -125,6 +128,11 @@ typedef int pub_send_fn(struct pub *self, void *ud, const struct pub_lines *some
 void pub_batches(struct pub *self, struct lines *lines, size_t lines_max, pub_send_fn *send,
                  void *ud);
 
+/* Put all lines into one batch, and wait for the end of the input. Returns 0, an error of
+ * lines_next, or ERR_TOO_LARGE if there are more than PUB_BATCH_LINES, or too many bytes. */
+int pub_batch_fill_all(struct pub_batch *self, struct pub *pub, struct lines *lines);
+void pub_batch_destroy(struct pub_batch **self);
+
 /* The lines of a batch: `most`, or fewer with a low rate, so that they do not come in bursts. */
 size_t pub_lines_at_once(const struct pub *self, size_t most);
 
@@ -135,6 +143,10 @@ void pub_close(struct lines *lines);
 
 /* Connect, publish all lines and print the counts. Returns an exit code after printing errors. */
 int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *lines);
+
+/* Connect, and append all lines to the template's key, or none, if that key's newest record has the
+ * offset `if_offset`. Returns an exit code after printing the result. */
+int pub_append(struct pub *self, struct lines *lines, uint64_t if_offset);
 
 /* Publish the batches in order: the first one must be stored as `expect` says, each later one
  * directly after the previous one. */

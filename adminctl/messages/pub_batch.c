@@ -164,6 +164,23 @@ static void batch_add(struct pub_batch *self, struct pub *pub, struct span line)
     self->numbers[self->count++] = pub->lines;
 }
 
+/* Call it after the last batch_add, which may move the text. */
+static void batch_make_messages(struct pub_batch *self, const struct pub *pub)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        struct span id = batch_part(self, 2 * i + 1);
+        self->messages[i] = pub_message(pub, batch_part(self, 2 * i));
+        self->messages[i].id = (struct rg_bytes){id.data, id.size};
+        struct rg_bytes key = self->messages[i].key; /* the library leaves out an empty one */
+        self->partitions[i] = key.size != 0 ? partition_of(pub, key) : 0;
+        if (pub->is_import) {
+            record_json_encode(&(struct record_json){.payload = batch_part(self, 2 * i)},
+                               &self->records);
+            self->starts[i + 1] = self->records.size;
+        }
+    }
+}
+
 /* Add at most `lines_max` lines, until the batch is full or no more lines are available. Waits only
  * for the first line. Returns the same as lines_next. */
 static int batch_fill(struct pub_batch *self, struct pub *pub, struct lines *lines,
@@ -179,24 +196,29 @@ static int batch_fill(struct pub_batch *self, struct pub *pub, struct lines *lin
            (got = lines_next(lines, &line)) == 1) {
         batch_add(self, pub, line);
     }
-    /* set the pointers only now: batch_add may have moved the text */
-    if (pub->is_json) {
-        batch_read_json(self, pub);
-        return got;
-    }
-    for (size_t i = 0; i < self->count; i++) {
-        struct span id = batch_part(self, 2 * i + 1);
-        self->messages[i] = pub_message(pub, batch_part(self, 2 * i));
-        self->messages[i].id = (struct rg_bytes){id.data, id.size};
-        struct rg_bytes key = self->messages[i].key; /* the library leaves out an empty one */
-        self->partitions[i] = key.size != 0 ? partition_of(pub, key) : 0;
-        if (pub->is_import) {
-            record_json_encode(&(struct record_json){.payload = batch_part(self, 2 * i)},
-                               &self->records);
-            self->starts[i + 1] = self->records.size;
-        }
-    }
+    (pub->is_json ? batch_read_json : batch_make_messages)(self, pub);
     return got;
+}
+
+int pub_batch_fill_all(struct pub_batch *self, struct pub *pub, struct lines *lines)
+{
+    struct span line;
+    int got = 0;
+    while ((got = lines_next(lines, &line)) == 1) {
+        if (self->count == PUB_BATCH_LINES || self->text.size > LINES_LINE_BYTES_MAX) {
+            return ERR_TOO_LARGE;
+        }
+        batch_add(self, pub, line);
+    }
+    batch_make_messages(self, pub);
+    return got;
+}
+
+void pub_batch_destroy(struct pub_batch **self)
+{
+    buf_release(&(*self)->text);
+    buf_release(&(*self)->records);
+    MEM_FREE(*self);
 }
 
 /* Turn to the partition of the message `first`. Returns how many in a row belong there. */
@@ -265,9 +287,7 @@ void pub_batches(struct pub *self, struct lines *lines, size_t lines_max, pub_se
     if (got < 0) {
         pub_note_unread(self, got);
     }
-    buf_release(&batch->text);
-    buf_release(&batch->records);
-    mem_free(batch);
+    pub_batch_destroy(&batch);
 }
 
 /* --- in order --- */

@@ -63,8 +63,8 @@ static int read_partition(struct ctl *ctl)
     printing->to = place->end; /* a busy partition must not hold up the others */
     int error = self->to.at != RG_START_DEFAULT ? find_offset(ctl, self->to, &printing->to) : 0;
     if (error == 0) {
-        error =
-            rg_reader_open_with(ctl->client, CURRENT_ADDRESS(ctl), from, &self->options, &reader);
+        error = rg_reader_open_pinned(ctl->client, CURRENT_ADDRESS(ctl), self->stream_id, from,
+                                      &self->options, &reader);
     }
     if (error < 0) {
         return CTL_FAIL_CALL(ctl, error, "cannot read stream '%s'", ctl->arguments[0]);

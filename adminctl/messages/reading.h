@@ -6,7 +6,8 @@
 
 struct reading {
     struct rg_start from;
-    struct rg_start to; /* stop before it; zeroed: at the end */
+    struct rg_start to;       /* stop before it; zeroed: at the end */
+    const uint8_t *stream_id; /* NULL: any */
     struct rg_read_options options;
     struct printing printing; /* its count is for all partitions together */
 };

@@ -74,7 +74,7 @@ int exec_start(struct exec *self, const char *command, const struct exec_variabl
     for (int i = 0; i < EXEC_PIPES; i++) {
         self->pipes[i] = theirs[i] = -1;
     }
-    bool pipes_errors = self->wants_error && may_pipe_errors(self);
+    bool pipes_errors = self->needs_error || (self->wants_error && may_pipe_errors(self));
     bool has_pipes = open_pipe(self, STDIN_FILENO, theirs) &&
                      (self->output == NULL || open_pipe(self, STDOUT_FILENO, theirs)) &&
                      (!pipes_errors || open_pipe(self, STDERR_FILENO, theirs));

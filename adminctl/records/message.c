@@ -68,6 +68,16 @@ int message_headers(const struct option_texts *texts, struct rg_header *headers)
     return 0;
 }
 
+int message_stream_id(const char *text, struct uuid *room, const uint8_t **ret_id)
+{
+    *ret_id = text != NULL ? room->bytes : NULL;
+    if (text != NULL && (uuid_parse(span_of(text), room) != 0 || uuid_is_nil(room))) {
+        return ctl_usage("--stream-id: '%s' is not the ID of a stream, as `stream info` shows it",
+                         text);
+    }
+    return 0;
+}
+
 int message_payload(const char *argument, struct buf *keep, struct rg_bytes *ret_payload)
 {
     if (argument != NULL && strcmp(argument, "-") != 0) {

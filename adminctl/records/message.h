@@ -5,6 +5,7 @@
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/options.h"
 #include "common/base/buf.h"
+#include "common/base/uuid.h"
 
 enum { MESSAGE_HEADERS_MAX = 32 };
 /* Parse each --header "name=value" into `headers` (room for MESSAGE_HEADERS_MAX). Returns 0, or an
@@ -12,6 +13,10 @@ enum { MESSAGE_HEADERS_MAX = 32 };
 int message_headers(const struct option_texts *texts, struct rg_header *headers);
 /* The bytes of a text; none for NULL. */
 struct rg_bytes message_bytes(const char *text);
+
+/* Parse the text of --stream-id into `room`, and let *ret_id point to its bytes; NULL if `text` is
+ * NULL. Returns 0, or an exit code after printing the error. */
+int message_stream_id(const char *text, struct uuid *room, const uint8_t **ret_id);
 
 /* The payload: `argument`, or all of standard input if `argument` is NULL or "-". `keep` owns the
  * bytes that were read. Returns 0, ERR_IO or ERR_TOO_LARGE. */

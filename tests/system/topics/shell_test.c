@@ -6,7 +6,9 @@
 
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/mem.h"
@@ -147,4 +149,50 @@ TEST_WITHIN(requests_are_answered_by_commands_or_get_the_reason_why_not, 60)
     ck_assert_int_ne(NODE_CTL(node, &said, "reply", "--to", "job-1", "--text", "done"), OK);
     ck_assert(process_complained(&said, "RS_CLOSED"));
     stop(&sub, SIGINT);
+}
+
+TEST_WITHIN(a_responder_runs_commands_side_by_side_and_says_why_one_has_failed, 60)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process reply CLOSED_BY(process_release) = {0};
+    struct process said CLOSED_BY(process_release) = {0};
+    char fifo[4096];
+    ck_assert_int_eq(setenv("FIFO", node_path(node, "fifo", fifo), 1), 0);
+    ck_assert_int_eq(mkfifo(fifo, 0600), 0);
+    START(node, &reply, "reply", "a.*", "--concurrency", "2", "--exec",
+          "case $RAILGUN_TOPIC in a.read) cat $FIFO;; a.write) cat > $FIFO;; "
+          "a.left) echo $RAILGUN_TIME_LEFT_MS;; *) printf 'first\\nno figs\\n' >&2; exit 3;; esac");
+    /* neither command can end unless the other runs */
+    ck_assert_int_eq(
+        node_shell(node, &said, "$A req a.write hello -w 30s & $A req a.read x -w 30s && wait $!"),
+        OK);
+    ck_assert(process_said(&said, "hello"));
+    ck_assert_int_eq(
+        node_shell(node, &said,
+                   "L=$($A req a.left x -w 10m -f %p); [ $L -gt 5000 -a $L -le 600000 ]"),
+        OK);
+    ck_assert_int_eq(NODE_CTL(node, &said, "req", "a.fig", "x", "-w", "30s"), 1);
+    ck_assert(process_complained(&said, "the command failed with exit code 3: no figs"));
+    stop(&reply, SIGTERM);
+
+    START(node, &reply, "reply", "slow", "--max-work", "50ms", "--exec", "sleep 1000");
+    ck_assert_int_eq(NODE_CTL(node, &said, "req", "slow", "x", "-w", "30s"), 1);
+    ck_assert(process_complained(&said, "the handler took too long"));
+    stop(&reply, SIGTERM);
+    ck_assert_int_eq(NODE_CTL(node, &said, "reply", "a", "--echo", "--concurrency", "2"), USAGE);
+    ck_assert_int_eq(NODE_CTL(node, &said, "reply", "a", "-e", "cat", "--concurrency", "0"), USAGE);
+}
+
+TEST_WITHIN(a_responder_starts_no_command_for_an_expired_request, 60)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process reply CLOSED_BY(process_release) = {0};
+    struct process said CLOSED_BY(process_release) = {0};
+    START(node, &reply, "reply", "a", "--exec", "cat >&2");
+    ck_assert_int_eq(kill(reply.pid, SIGSTOP), 0);
+    ck_assert_int_eq(NODE_CTL(node, &said, "req", "a", "expired", "-w", "500ms"), UNAVAILABLE);
+    ck_assert_int_eq(kill(reply.pid, SIGCONT), 0);
+    ck_assert_int_eq(NODE_CTL(node, &said, "req", "a", "fresh", "-w", "30s"), OK);
+    stop(&reply, SIGTERM);
+    ck_assert(process_complained(&reply, "fresh") && !process_complained(&reply, "expired"));
 }
