@@ -108,7 +108,7 @@ def histories() -> None:
         ask("GET", f"{RECORDS}?newest_first&{query}").problem(400, "BAD_REQUEST")
     ask("GET", f"{RECORDS}?newest_first", EVENTS).problem(400, "BAD_REQUEST")
     ask("POST", f"{RECORDS}?key=large", LINES, lines_of(170, size=100_000)).json()
-    pages = lines("key=large&from=-30&newest_first")
+    pages = lines("key=large&from=150&newest_first")
     assert [int(payload.lstrip("0")) for payload in pages] == list(range(170, 140, -1))
     ask("GET", f"{RECORDS}?key=large&newest_first").problem(413, "TOO_LARGE")
 
