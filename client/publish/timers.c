@@ -1,5 +1,6 @@
 /* timers: sets, cancels, gets and lists the timers of a stream. Each change has a message ID, so it
  * counts once, however often it is sent. */
+#include "common/base/causes.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
@@ -214,7 +215,8 @@ static int revoke_in(struct rg_client *client, const char *partition, const char
         return result;
     }
     sum->has_timer |= result == 0;
-    sum->is_on_its_way |= is_on_its_way;
+    sum->is_on_its_way |=
+        result == 0 ? is_on_its_way : cause_is(CAUSE_RUN_WAITS, span_of(rg_last_error(client)));
     result = rg_stream_remove(client, partition, &runs, &removed);
     sum->records += removed;
     return result;
@@ -238,7 +240,7 @@ int rg_timer_revoke(struct rg_client *client, const char *stream, const char *na
         return result;
     }
     if (sum.is_on_its_way) {
-        return error_note(ERR_TIMEOUT, "the timer is cancelled, but a run is still to be stored: "
+        return error_note(ERR_TIMEOUT, "the timer will not fire again, but " PHRASE_RUN_WAITS ": "
                                        "revoke it again when the stream has room");
     }
     if (!sum.has_timer && sum.records == 0) {

@@ -19,6 +19,7 @@
 #define PHRASE_OF_OUTPUT         "output to '"
 #define PHRASE_OF_RECORD         " of the batch: "
 #define PHRASE_FOREIGN_ORIGIN    "may not call"
+#define PHRASE_RUN_WAITS         "a run is still to be stored"
 
 /* queues */
 #define PHRASE_HAS_CONSUMERS "has consumers"
@@ -58,6 +59,7 @@ enum cause {
     CAUSE_OF_OUTPUT,
     CAUSE_OF_RECORD,
     CAUSE_FOREIGN_ORIGIN,
+    CAUSE_RUN_WAITS,
     CAUSE_HAS_CONSUMERS,
     CAUSE_HAS_MEMBERS,
     CAUSE_NOT_EMPTY,

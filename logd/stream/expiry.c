@@ -4,6 +4,7 @@
  * tells the watchers that they have missed the others. */
 #include "logd/stream/expiry.h"
 
+#include "common/wire/client.pb-c.h"
 #include "logd/stream/body.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/single_read.h"
@@ -67,12 +68,19 @@ static int add_tombstone(struct round *self, const struct key_record *record)
     return 0;
 }
 
+/* The workers of a queue would take a tombstone for an empty job. */
+static bool announces_expiry(const struct stream *stream)
+{
+    return stream->spec.tombstone_ms != 0 &&
+           stream->spec.retention != RAILGUN__STREAM_SPEC__RETENTION__ACKED;
+}
+
 static bool round_add(void *ud, const struct key_record *record)
 {
     struct round *self = ud;
     bool takes_older = record->is_tombstone;
     bool needs_tombstone =
-        !record->is_tombstone && record->is_newest && self->stream->spec.tombstone_ms != 0;
+        !record->is_tombstone && record->is_newest && announces_expiry(self->stream);
     if (needs_tombstone && self->lacks_room && self->tombstones.size != 0) {
         if (!self->index->is_expiring) { /* that tombstone shows whether room has come back */
             self->is_full = true;

@@ -3,6 +3,7 @@
  * run, even an overdue one. */
 #include "logd/timers/setting.h"
 
+#include "common/base/causes.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
@@ -19,6 +20,7 @@ struct work {
     struct key_index earlier; /* of this batch: an offset is 1 + the position in setting->batch */
     struct buf room;
     struct buf why;
+    const char *missing; /* the detail of ERR_NOT_FOUND */
 };
 
 /* The record that a new one replaces. */
@@ -29,13 +31,17 @@ struct previous {
 
 /* --- answers --- */
 
-static void tell_cancelled(const struct stream *stream, struct span name, struct buf *out)
+static bool is_run_on_its_way(const struct stream *stream, struct span name)
 {
     const struct outbox_output *round = stored_round(stream);
+    return round != NULL && timer_runs_may_have(round->batch.bytes, name);
+}
+
+static void tell_cancelled(const struct stream *stream, struct span name, struct buf *out)
+{
     VIEW_WRITE(out, publish_ok,
                WITH_MESSAGE(timers, timer_info, .name = name, .change = CHANGE(CANCELLED),
-                            .run_on_its_way =
-                                round != NULL && timer_runs_may_have(round->batch.bytes, name)));
+                            .run_on_its_way = is_run_on_its_way(stream, name)));
 }
 
 static void tell_set(const struct timer_record *timer, uint64_t due_us, uint32_t change,
@@ -127,6 +133,9 @@ static int put_tombstone(struct work *self, const struct timer_record *sent,
     if (setting->told != NULL) {
         tell_cancelled(self->stream, sent->record.key, setting->told);
     }
+    if (setting->cancels && is_run_on_its_way(self->stream, sent->record.key)) {
+        self->missing = "the timer has fired, and " PHRASE_RUN_WAITS;
+    }
     return setting->cancels ? check_cancel(self, previous) : 0;
 }
 
@@ -213,7 +222,7 @@ static int put_next(struct work *self, struct span *rest)
 int timers_set(struct stream *stream, struct span batch, const struct timers_setting *setting,
                const char **ret_detail)
 {
-    struct work work = {.stream = stream, .setting = setting};
+    struct work work = {.stream = stream, .setting = setting, .missing = TIMER_IS_MISSING};
     *setting->tally = (struct timers_tally){0};
     int error = setting->looks ? table_get(stream, &work.index) : 0;
     if (error != 0) {
@@ -232,7 +241,7 @@ int timers_set(struct stream *stream, struct span batch, const struct timers_set
     buf_release(&work.why);
     if (error != 0 && error != ERR_INCOMPLETE) {
         *ret_detail =
-            error == ERR_NOT_FOUND ? TIMER_IS_MISSING : "the timer of this name cannot be read";
+            error == ERR_NOT_FOUND ? work.missing : "the timer of this name cannot be read";
     }
     return error;
 }

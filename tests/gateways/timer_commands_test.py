@@ -201,6 +201,21 @@ def test_a_schedule_over_http_may_replace_its_runs(node: Node) -> None:
     assert data(node, "timer revoke chores sweep")["removed"] == 1
 
 
+def test_a_revoke_fails_while_a_full_stream_holds_the_run_back(node: Node) -> None:
+    ctl(node, "stream ensure crowded --timers --max-records 1 --refuse-when-full")
+    ctl(node, "pub crowded first")
+    ctl(node, "pub crowded x --timer once --key once --after 1ms")
+    wait_for(lambda: not data(node, "timer ls crowded"))
+    assert "still to be stored" in ctl(node, "timer revoke crowded once", 5)  # CAUSE_RUN_WAITS
+
+
+def test_an_expired_job_of_a_queue_leaves_no_tombstone_for_its_workers(node: Node) -> None:
+    ctl(node, "stream ensure brief --table --per-key 0 --retention acked --retention-force true")
+    ctl(node, "put brief sweep x --ttl 1ms")
+    wait_for(lambda: web(node, "GET brief")["records"] == 0)
+    assert web(node, "GET brief")["next_offset"] == 2
+
+
 def test_an_ordinary_stream_may_have_the_name_of_a_table(node: Node) -> None:
     for name in "own", "own._timers":
         ctl(node, f"stream ensure {name} --dedup optional")

@@ -78,6 +78,12 @@ export class Client implements AsyncDisposable {
     return ensure(this.#session, spec, (exchange) => ({ kind: "exchange", name, exchange }));
   }
 
+  /** Deletes the exchange, and ends its subscriptions. */
+  async deleteExchange(name: string, options?: Abortable): Promise<void> {
+    await this.#session.call({ delete: { kind: "exchange", name } }, "deleteOk",
+      { signal: onlySignal(options), once: true });
+  }
+
   /**
    * Waits until all publishes so far have ended; their own promises say how. Also waits until the
    * server has got all messages to topics and all replies, and fails if it has refused one.

@@ -27,6 +27,8 @@ import {
   setTimers,
 } from "./timers.js";
 
+const RUN_WAITS = "a run is still to be stored"; // CAUSE_RUN_WAITS of the server
+
 export interface PublishOptions extends RecordOptions, Conditions, Abortable {}
 
 export interface AppendOptions extends IfOffset, Omit<Conditions, "expect">, Abortable {}
@@ -284,13 +286,14 @@ export class Stream {
     } catch (error) {
       if (!(error instanceof RailgunError) || error.code !== Code.NOT_FOUND) throw error;
       missing = error;
+      runOnItsWay = error.cause.includes(RUN_WAITS);
     }
     for (const partition of await this.partitions(options)) {
       removed += await this.#remove(partition, { ...options, key: name });
     }
     if (runOnItsWay) {
-      throw new RailgunError(Code.TIMEOUT, "the timer is cancelled, but a run is still to be "
-        + "stored: revoke it again when the stream has room");
+      throw new RailgunError(Code.TIMEOUT, `the timer will not fire again, but ${RUN_WAITS}: `
+        + "revoke it again when the stream has room");
     }
     if (missing && removed === 0) throw missing;
     return removed;

@@ -76,6 +76,15 @@ test("many timers are set in one call, and a due job can be revoked", async (t) 
   assert.equal((await jobs.timers()).length, names.length - 2);
 });
 
+test("a revoke fails while a full stream holds the run back", async (t) => {
+  const jobs = await (await clientFor(t, node.address)).ensureStream("crowded",
+    { timers: true, maxRecords: 1, refuseWhenFull: true });
+  await jobs.publish("first");
+  await jobs.schedule("x", { name: "once", key: "once", afterMs: 0 });
+  while ((await jobs.timers()).length > 0);
+  await assert.rejects(jobs.revoke("once"), { codeName: "TIMEOUT" });
+});
+
 test("other values fail without a version, and are ignored with a lower one", async (t) => {
   const stream = await (await clientFor(t, node.address)).ensureStream("versions");
   await stream.ensureGroup("g", { version: 3, rate: 5 });

@@ -194,6 +194,53 @@ def commit_in_keyed_group(scene: Scene) -> Case:
     return committing(scene, mode="MODE_KEYED")
 
 
+def appending(scene: Scene, key_offset: int, answer: str, state: object) -> Case:
+    """The key of the append has the offset 1. The commit has a second output."""
+    group, events, mails = filled_group(scene), scene.stream("events"), scene.stream("mails")
+    scene.there.ask("publish", stream=events, batch=batch("old", key="k"))
+    take_first(scene.client, group, transactional=True, takes_skips=True)
+    outputs = [
+        {"stream": events, "key_offset": key_offset, "batch": batch("new", key="k")},
+        {"stream": mails, "batch": batch("x")},
+    ]
+
+    def commit_append() -> str:
+        try:
+            scene.client.ask("txn", 1, ranges=ONE, outputs=outputs)
+        except Refused as refusal:
+            return refusal.error
+        return "OK"
+
+    def look(node: Node) -> object:
+        return numbers(group, "floor")(node), payloads(events)(node), payloads(mails)(node)
+
+    return Case(commit_append, answer, look, state, lags=True)
+
+
+@operation("txn")
+def commit_with_append(scene: Scene) -> Case:
+    return appending(scene, 1, "OK", ([1], ["old", "new"], ["x"]))
+
+
+@operation("txn")
+def commit_with_refused_append(scene: Scene) -> Case:
+    return appending(scene, 0, "WRONG_OFFSET", ([0], ["old"], []))
+
+
+@operation("consume")
+def consume_from_saved_position(scene: Scene) -> Case:
+    group = filled_group(scene)
+    scene.there.ask("group_control", op="SET_FLOOR", floor=2, **group)
+    start = {"at": "AT_OFFSET", "offset": 1}
+    return Case(
+        lambda: take_first(scene.client, group, start=start, rewinds=True),
+        ["1"],
+        numbers(group, "floor"),
+        [0],
+        lags=True,
+    )
+
+
 # --- leases ---
 
 

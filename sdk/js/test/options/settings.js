@@ -139,6 +139,11 @@ export const settingRows = {
   }],
   "Client.ensureExchange": [({ client, name }, it) => client.ensureExchange(name, it),
     checksOf(exchangeSpec, EXCHANGE, EXCHANGE_STATE)],
+  "Client.deleteExchange": [async ({ client, name }, it) => {
+    await client.ensureExchange(name);
+    await client.deleteExchange(name, it);
+    await assert.rejects(client.deleteExchange(name), { codeName: "NOT_FOUND" });
+  }, { signal }],
   "Stream.info": [({ stream }, it) => stream.info(it), { signal }],
   "Stream.partitions": [({ stream }, it) => stream.partitions(it), { signal }],
   "Stream.delete": [({ stream }, it) => stream.delete(it), {

@@ -4,6 +4,7 @@
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
+#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/rewind.h"
 #include "logd/records/outbox.h"
