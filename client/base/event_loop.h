@@ -3,6 +3,8 @@
 #ifndef CLIENT_BASE_EVENT_LOOP_H
 #define CLIENT_BASE_EVENT_LOOP_H
 
+#include <stdbool.h>
+
 struct rg_client;
 struct rg_reader;
 struct rg_subscription;
@@ -14,6 +16,10 @@ void client_never_wait_for_room(struct rg_client *client);
 /* For a program that may never flush: call it after publishing to a topic. Does not wait. Returns
  * 0, or a refusal of an earlier message, which rg_es_flush then does not report. */
 int client_poll_refusal(struct rg_client *client);
+
+/* Inside an rg_published_fn, or after a successful rg_put on this thread: did the stream have the
+ * record's message ID already? */
+bool publish_was_duplicate(void);
 
 /* `wake` is called whenever rg_..._next may have a new result. It runs on any thread, with the
  * client's lock held: it must not call the library. */

@@ -8,6 +8,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 
+#include "client/base/event_loop.h"
 #include "client/base/place.h"
 #include "client/conn/conn.h"
 #include "client/publish/publish.h"
@@ -214,6 +215,18 @@ bool publish_is_idle(const struct rg_client *client)
 
 /* --- completions --- */
 
+static _Thread_local bool was_duplicate;
+
+void publish_note_duplicate(bool is_duplicate)
+{
+    was_duplicate = is_duplicate;
+}
+
+bool publish_was_duplicate(void)
+{
+    return was_duplicate;
+}
+
 /* The records that the PublishOk reports one by one. */
 static struct view_list exceptions_of(const struct pack *pack)
 {
@@ -310,6 +323,7 @@ static void pack_complete_mixed(struct pack *pack, int *first_error)
             *first_error = code;
         }
         if (pack->completions[i].done != NULL) {
+            publish_note_duplicate(results[i].code == ERR_DUPLICATE);
             pack->completions[i].done(pack->completions[i].ud, code, results[i].offset);
         }
     }
@@ -345,6 +359,7 @@ static int pack_complete(struct pack *pack)
     } else if (is_mixed) {
         pack_complete_mixed(pack, &first_error);
     } else {
+        publish_note_duplicate(false);
         for (uint32_t i = 0; i < pack->count; i++) {
             const struct completion *completion = &pack->completions[i];
             if (completion->done != NULL) {

@@ -49,6 +49,8 @@ int pack_submit(struct rg_client *client, struct pack *pack, struct lane *lane,
                 struct span head_extra);
 /* The result of each record of an answered pack. */
 void pack_results(const struct pack *pack, struct rg_record_result *results);
+/* Set what publish_was_duplicate returns on this thread. */
+void publish_note_duplicate(bool is_duplicate);
 /* Note for rg_last_error why the first refused record was refused. */
 void pack_note_refusal(const struct pack *pack);
 /* Note for rg_last_error why the whole pack has failed. Lock held. */

@@ -299,6 +299,7 @@ static int put_send(struct rg_client *client, const char *stream, const struct r
                                   &published);
         client_unlock(client);
     } while (call_outwaits_scan(client, result, began_us));
+    publish_note_duplicate(result == 0 && published.count == 0);
     if (ret_offset != NULL && result == 0) {
         *ret_offset = published.base_offset;
     } else if (ret_offset != NULL && result == ERR_WRONG_OFFSET) {
