@@ -80,10 +80,11 @@ def build_extension(archives: Path | None, flags: Sequence[str], is_static: bool
     with tempfile.TemporaryDirectory() as folder:
         work = Path(folder)
         sources = sorted((ROOT / NATIVE).glob("*.c")) + ([] if archives else library_sources(work))
+        generated = ROOT / "build/gen" if archives else work  # the Makefile has made both
         objects = [work / f"{number}.o" for number in range(len(sources))]
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-            list(pool.map(lambda source, target: run(*COMPILER, *flags, *FLAGS, "-I", work, "-c",
-                                                     source, "-o", target), sources, objects))
+            list(pool.map(lambda source, target: run(*COMPILER, *flags, *FLAGS, "-I", generated,
+                                                     "-c", source, "-o", target), sources, objects))
         if archives:
             objects += [archives / f"{name.replace('/', '_')}.a" for name in LIBRARY]
         (work / "exports").write_text("{ global: PyInit__native; local: *; };")

@@ -1,5 +1,5 @@
-/* admin: the slow calls that ensure, describe and delete streams, groups and exchanges, that get
- * and put keys, and that remove records. */
+/* admin: the slow calls that ensure, describe and delete streams, groups and exchanges, and that
+ * control groups. */
 #include "sdk/python/native/native.h"
 
 /* The arguments of all these functions: link, name, and optionally a group and a dict. */
@@ -25,6 +25,7 @@ static PyObject *leave(int result)
 #define STREAM(member) FIELD(rg_stream_spec, member)
 #define KEYS(member)   FIELD(rg_stream_keys, member)
 #define GROUP(member)  FIELD(rg_group_spec, member)
+#define LETTER(member) FIELD(rg_dead_letter, member)
 #define INFO(member)   FIELD(rg_group_info, member)
 
 static PyObject *ensure_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -157,11 +158,29 @@ static PyObject *delete_exchange(PyObject *Py_UNUSED(module), PyObject *argument
                : NULL;
 }
 
+static const struct field flag_fields[] = {{"flags", 0, sizeof(unsigned), FIELD_NUMBER}, {0}};
+
 /* Like target_from, for a link, a name, a group or None, and a dict with "flags". */
 static bool flagged_from(PyObject *arguments, struct target *ret, unsigned *ret_flags)
 {
-    static const struct field fields[] = {{"flags", 0, sizeof(unsigned), FIELD_NUMBER}, {0}};
-    return target_from(arguments, "O!szO!", ret) && fields_from(ret->given, fields, ret_flags);
+    return target_from(arguments, "O!szO!", ret) && fields_from(ret->given, flag_fields, ret_flags);
+}
+
+static PyObject *purge(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        FIELD(rg_purge, before), FIELD(rg_purge, keep), FIELD(rg_purge, forget_ids), {0}};
+    struct rg_purge what = {0};
+    struct rg_purged purged = {0};
+    struct target to;
+    unsigned flags = 0;
+    if (!flagged_from(arguments, &to, &flags) || !fields_from(to.given, fields, &what) ||
+        !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = rg_stream_purge_with(to.link->client, to.name, &what, flags, &purged);
+    link_leave();
+    return result < 0 ? fail(result) : PyLong_FromUnsignedLongLong(purged.purged);
 }
 
 static PyObject *delete_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -186,14 +205,105 @@ static PyObject *seek_group(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     static const struct field fields[] = {GROUP(start.at), GROUP(start.value), {0}};
     struct rg_group_spec spec = {0};
-    struct target to;
+    struct target to = {0};
+    const uint8_t *stream_id = NULL;
     unsigned flags = 0;
-    if (!flagged_from(arguments, &to, &flags) || !fields_from(to.given, fields, &spec) ||
+    if (!PyArg_ParseTuple(arguments, "O!ssO!O&", link_type, &to.link, &to.name, &to.group,
+                          &PyDict_Type, &to.given, stream_id_from, &stream_id) ||
+        !fields_from(to.given, flag_fields, &flags) || !fields_from(to.given, fields, &spec) ||
         !link_enter(to.link)) {
         return NULL;
     }
-    return leave(rg_group_seek_with(to.link->client, to.name, to.group, spec.start, RG_GAP_ERROR,
-                                    flags, NULL));
+    return leave(rg_group_seek_pinned(to.link->client, to.name, stream_id, to.group, spec.start,
+                                      RG_GAP_ERROR, flags, NULL));
+}
+
+/* Call rg_group_pause or rg_group_resume, and return whether the group has changed. */
+static PyObject *switch_group(PyObject *arguments, __typeof__(rg_group_pause) *call)
+{
+    struct target to;
+    bool has_changed = false;
+    if (!target_from(arguments, "O!ss", &to) || !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = call(to.link->client, to.name, to.group, &has_changed);
+    link_leave();
+    return result < 0 ? fail(result) : PyBool_FromLong(has_changed);
+}
+
+static PyObject *pause_group(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    return switch_group(arguments, rg_group_pause);
+}
+
+static PyObject *resume_group(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    return switch_group(arguments, rg_group_resume);
+}
+
+/* Apply a call to a group's offsets from "first" to "last", and return how many it has changed. */
+static PyObject *change_offsets(PyObject *arguments, __typeof__(rg_dead_letters_replay) *call)
+{
+    static const struct field fields[] = {
+        FIELD(rg_pending_range, first), FIELD(rg_pending_range, last), {0}};
+    struct rg_pending_range range = {0};
+    struct target to;
+    uint64_t count = 0;
+    if (!target_from(arguments, "O!ssO!", &to) || !fields_from(to.given, fields, &range) ||
+        !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = call(to.link->client, to.name, to.group, range.first, range.last, &count);
+    link_leave();
+    return result < 0 ? fail(result) : PyLong_FromUnsignedLongLong(count);
+}
+
+static int release_from_all_members(struct rg_client *client, const char *stream, const char *group,
+                                    uint64_t first, uint64_t last, uint64_t *ret_released)
+{
+    return rg_group_release(client, stream, group, first, last, 0, ret_released);
+}
+
+static PyObject *release_group(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    return change_offsets(arguments, release_from_all_members);
+}
+
+static PyObject *replay_dead_letters(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    return change_offsets(arguments, rg_dead_letters_replay);
+}
+
+static PyObject *drop_dead_letters(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    return change_offsets(arguments, rg_dead_letters_drop);
+}
+
+static PyObject *list_dead_letters(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        LETTER(offset),     LETTER(reason),     LETTER(failed),     LETTER(attempts),
+        LETTER(last_error), LETTER(dlq_stream), LETTER(dlq_offset), {0},
+    };
+    struct rg_dead_letters found;
+    struct target to = {0};
+    unsigned long long after = 0;
+    if (!PyArg_ParseTuple(arguments, "O!ssK", link_type, &to.link, &to.name, &to.group, &after) ||
+        !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = rg_dead_letters_list(to.link->client, to.name, to.group, after, 0, &found);
+    link_leave();
+    if (result < 0) {
+        return fail(result);
+    }
+    PyObject *list = PyList_New(0);
+    for (size_t i = 0; list != NULL && i < found.count; i++) {
+        items_add(&list, fields_to(fields, &found.items[i]));
+    }
+    PyObject *page = Py_BuildValue("NN", list, PyBool_FromLong(found.more));
+    rg_dead_letters_free(&found);
+    return page;
 }
 
 static PyObject *set_floor(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -264,11 +374,7 @@ static PyObject *partitions(PyObject *Py_UNUSED(module), PyObject *arguments)
     }
     PyObject *list = PyList_New(0);
     for (size_t i = 0; list != NULL && i < found.count; i++) {
-        PyObject *name = PyUnicode_FromString(found.streams[i]);
-        if (name == NULL || PyList_Append(list, name) < 0) {
-            Py_CLEAR(list);
-        }
-        Py_XDECREF(name);
+        items_add(&list, PyUnicode_FromString(found.streams[i]));
     }
     rg_partitions_free(&found);
     return list;
@@ -296,76 +402,6 @@ static PyObject *group_info(PyObject *Py_UNUSED(module), PyObject *arguments)
     return dict;
 }
 
-static PyObject *get(PyObject *Py_UNUSED(module), PyObject *arguments)
-{
-    struct link *link = NULL;
-    const char *stream = NULL;
-    PyObject *given = NULL;
-    struct rg_bytes key;
-    struct rg_record *record = NULL;
-    if (!PyArg_ParseTuple(arguments, "O!sO", link_type, &link, &stream, &given) ||
-        !key_from(given, &key) || !link_enter(link)) {
-        return NULL;
-    }
-    int result = rg_get(link->client, stream, key, &record);
-    if (record == NULL) {
-        return leave(result);
-    }
-    struct rg_place place = rg_place_of(link->client, stream, record->offset);
-    link_leave();
-    PyObject *copy = record_new(record, place, NULL);
-    rg_record_free(&record);
-    return copy;
-}
-
-static PyObject *put(PyObject *Py_UNUSED(module), PyObject *arguments)
-{
-    static const struct field fields[] = {
-        FIELD(rg_put_options, if_offset), FIELD(rg_put_options, ttl_ms), {0}};
-    struct rg_put_options options = {0};
-    struct target to = {0};
-    struct keep keep = {0};
-    PyObject *records = NULL;
-    PyObject *answer = NULL;
-    const struct rg_message *message = NULL;
-    size_t count = 0;
-    uint64_t offset = 0;
-    if (PyArg_ParseTuple(arguments, "O!sOO!", link_type, &to.link, &to.name, &records, &PyDict_Type,
-                         &to.given) &&
-        fields_from(to.given, fields, &options) &&
-        (message = messages_from(&keep, records, &count)) != NULL && link_enter(to.link)) {
-        int result =
-            rg_put(to.link->client, to.name, count == 1 ? message : NULL, &options, &offset);
-        offset = result == 0 ? rg_place_of(to.link->client, to.name, offset).offset : offset;
-        link_leave();
-        answer = result == 0
-                     ? PyLong_FromUnsignedLongLong(offset)
-                     : fail_with(result, rg_last_error(NULL), offset != RG_ABSENT ? offset : 0);
-    }
-    keep_release(&keep);
-    return answer;
-}
-
-static PyObject *remove_records(PyObject *Py_UNUSED(module), PyObject *arguments)
-{
-    static const struct field fields[] = {FIELD(rg_remove, first),  FIELD(rg_remove, last),
-                                          FIELD(rg_remove, filter), FIELD(rg_remove, before),
-                                          FIELD(rg_remove, keep),   {0}};
-    struct rg_remove what = {0};
-    struct target to = {0};
-    PyObject *key = NULL;
-    uint64_t removed = 0;
-    if (!PyArg_ParseTuple(arguments, "O!sOO!", link_type, &to.link, &to.name, &key, &PyDict_Type,
-                          &to.given) ||
-        !key_from(key, &what.key) || !fields_from(to.given, fields, &what) ||
-        !link_enter(to.link)) {
-        return NULL;
-    }
-    int result = rg_stream_remove(to.link->client, to.name, &what, &removed);
-    link_leave();
-    return result < 0 ? fail(result) : PyLong_FromUnsignedLongLong(removed);
-}
-
 PyMethodDef admin_functions[] = {
     {"ensure_stream", ensure_stream, METH_VARARGS, NULL},
     {"ensure_group", ensure_group, METH_VARARGS, NULL},
@@ -379,8 +415,12 @@ PyMethodDef admin_functions[] = {
     {"stream_info", stream_info, METH_VARARGS, NULL},
     {"partitions", partitions, METH_VARARGS, NULL},
     {"group_info", group_info, METH_VARARGS, NULL},
-    {"get", get, METH_VARARGS, NULL},
-    {"put", put, METH_VARARGS, NULL},
-    {"remove", remove_records, METH_VARARGS, NULL},
+    {"purge", purge, METH_VARARGS, NULL},
+    {"pause_group", pause_group, METH_VARARGS, NULL},
+    {"resume_group", resume_group, METH_VARARGS, NULL},
+    {"release_group", release_group, METH_VARARGS, NULL},
+    {"list_dead_letters", list_dead_letters, METH_VARARGS, NULL},
+    {"replay_dead_letters", replay_dead_letters, METH_VARARGS, NULL},
+    {"drop_dead_letters", drop_dead_letters, METH_VARARGS, NULL},
     {0},
 };

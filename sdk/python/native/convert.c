@@ -68,6 +68,15 @@ bool key_from(PyObject *object, struct rg_bytes *ret_key)
                : refuse("key", "str or bytes", object);
 }
 
+int stream_id_from(PyObject *object, void *ret_id)
+{
+    if (object != Py_None && (!PyBytes_Check(object) || PyBytes_Size(object) != STREAM_ID_BYTES)) {
+        return refuse("stream_id", "16 bytes", object);
+    }
+    *(const uint8_t **) ret_id = object != Py_None ? (uint8_t *) PyBytes_AsString(object) : NULL;
+    return true;
+}
+
 const char *text_from(PyObject *object, const char *name)
 {
     Py_ssize_t size = 0;
@@ -220,7 +229,7 @@ static bool extras_from(struct keep *keep, PyObject *item, struct rg_message *me
                                           timer_from(keep, PyTuple_GetItem(item, 9), message));
 }
 
-const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count)
+struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count)
 {
     PyObject *items = keep_items(keep, iterable);
     if (items == NULL) {
@@ -245,6 +254,14 @@ const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, si
 }
 
 /* --- results --- */
+
+void items_add(PyObject **list, PyObject *item)
+{
+    if (item == NULL || PyList_Append(*list, item) < 0) {
+        Py_CLEAR(*list);
+    }
+    Py_XDECREF(item);
+}
 
 PyObject *bytes_to(struct rg_bytes bytes)
 {
@@ -273,12 +290,8 @@ PyObject *headers_to(PyObject *raw, bool is_record)
     PyObject *list = PyList_New(0);
     while (list != NULL && (is_record ? rg_record_header(&record, &cursor, &header)
                                       : rg_es_header(&delivery, &cursor, &header))) {
-        PyObject *pair =
-            Py_BuildValue("NN", decode(header.name, "surrogateescape"), bytes_to(header.value));
-        if (pair == NULL || PyList_Append(list, pair) < 0) {
-            Py_CLEAR(list);
-        }
-        Py_XDECREF(pair);
+        items_add(&list, Py_BuildValue("NN", decode(header.name, "surrogateescape"),
+                                       bytes_to(header.value)));
     }
     return list;
 }

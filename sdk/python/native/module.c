@@ -24,14 +24,19 @@ static PyObject *call_errors(const char *function, int code, const char *cause, 
     return result;
 }
 
-PyObject *fail_with(int code, const char *cause, uint64_t next_offset)
+PyObject *fail_by(const char *function, int code, const char *cause, uint64_t number)
 {
-    PyObject *error = call_errors("error_of", code, cause, next_offset);
+    PyObject *error = call_errors(function, code, cause, number);
     if (error != NULL) {
         PyErr_SetObject((PyObject *) Py_TYPE(error), error);
         Py_DECREF(error);
     }
     return NULL;
+}
+
+PyObject *fail_with(int code, const char *cause, uint64_t next_offset)
+{
+    return fail_by("error_of", code, cause, next_offset);
 }
 
 PyObject *fail(int code)
@@ -136,10 +141,13 @@ PyMODINIT_FUNC PyInit__native(void)
         add_type(module, &receipt_spec, NULL, &receipt_type) &&
         add_type(module, &record_spec, NULL, &record_type) &&
         add_type(module, &message_spec, record_type, &message_type) &&
+        add_type(module, &offset_spec, &PyLong_Type, &offset_type) &&
+        add_type(module, &duplicate_spec, offset_type, &duplicate_type) &&
         PyModule_AddFunctions(module, link_functions) == 0 &&
         PyModule_AddFunctions(module, source_functions) == 0 &&
         PyModule_AddFunctions(module, publish_functions) == 0 &&
         PyModule_AddFunctions(module, admin_functions) == 0 &&
+        PyModule_AddFunctions(module, key_functions) == 0 &&
         PyModule_AddFunctions(module, timer_functions) == 0 &&
         PyModule_AddFunctions(module, sigterm_functions) == 0 &&
         PyModule_AddStringConstant(module, "VERSION", RG_VERSION) == 0) {

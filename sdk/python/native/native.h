@@ -27,6 +27,8 @@
 
 #include "client/railgun.h"
 
+enum { STREAM_ID_BYTES = sizeof(((struct rg_stream_info *) 0)->stream_id) };
+
 /* Something that threads and tasks wait for. Guarded by the hub's lock. */
 struct flag {
     bool is_raised;
@@ -99,17 +101,21 @@ struct record {
     bool is_returned; /* given back or taken back: its offset may stand for a new delivery now */
 };
 
-extern PyTypeObject *link_type, *source_type, *receipt_type, *record_type, *message_type;
-extern PyType_Spec link_spec, source_spec, receipt_spec, record_spec, message_spec, loop_spec;
+extern PyTypeObject *link_type, *source_type, *receipt_type, *record_type, *message_type,
+    *offset_type, *duplicate_type;
+extern PyType_Spec link_spec, source_spec, receipt_spec, record_spec, message_spec, loop_spec,
+    offset_spec, duplicate_spec;
 extern PyMethodDef link_functions[], source_functions[], publish_functions[], admin_functions[],
-    timer_functions[], sigterm_functions[];
+    key_functions[], timer_functions[], sigterm_functions[];
 
 /* --- module.c --- */
 
 extern unsigned forks;
-/* Set railgun.Error. Both return NULL. */
+/* Set railgun.Error. All return NULL. */
 PyObject *fail_with(int code, const char *cause, uint64_t next_offset);
 PyObject *fail(int code); /* with the cause from rg_last_error */
+/* Like fail_with, but this function of railgun._errors makes the exception. */
+PyObject *fail_by(const char *function, int code, const char *cause, uint64_t number);
 PyObject *log_loss(int code, const char *cause);
 /* Is this exit status 0, or what programs return after SIGHUP, SIGINT and SIGTERM? */
 bool status_is_orderly(long status);
@@ -149,6 +155,8 @@ void keep_release(struct keep *self);
 bool bytes_from(struct keep *keep, PyObject *object, const char *name, struct rg_bytes *ret_bytes);
 /* Like bytes_from, but only for str, bytes and None, which need no copy. */
 bool key_from(PyObject *object, struct rg_bytes *ret_key);
+/* For the format "O&": 16 bytes, or None, which gives NULL. `ret_id` is a `const uint8_t **`. */
+int stream_id_from(PyObject *object, void *ret_id);
 const char *text_from(PyObject *object, const char *name);
 /* `parts`: payload, key, ID and headers. */
 bool message_from(struct keep *keep, PyObject *const parts[4], struct rg_message *ret_message);
@@ -159,7 +167,9 @@ void header_add(struct keep *keep, const struct rg_header **headers, size_t *cou
 bool when_from(PyObject *dict, struct rg_when *ret_when);
 /* From an iterable of tuples with these parts, and perhaps the other fields of NewRecord. A timer
  * has its priority and a dict for when_from after them. */
-const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count);
+struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count);
+/* Append an item to a list, and release the item. If it is NULL or does not fit, clear *list. */
+void items_add(PyObject **list, PyObject *item);
 PyObject *bytes_to(struct rg_bytes bytes);
 PyObject *text_to(const char *text);
 /* `raw` is bytes with an encoded Record, or with an EsMessage. */
@@ -183,8 +193,9 @@ struct field {
 bool fields_from(PyObject *dict, const struct field *fields, void *ret_struct);
 PyObject *fields_to(const struct field *fields, const void *data);
 
-/* --- record.c, source.c and publish.c --- */
+/* --- offset.c, record.c, source.c and publish.c --- */
 
+PyObject *offset_to(uint64_t offset, bool is_duplicate);
 /* Returns a Message of this consumer, or a Record if `consumer` is NULL. */
 PyObject *record_new(const struct rg_record *record, struct rg_place place,
                      struct source_object *consumer);
@@ -206,6 +217,10 @@ void sources_wake(struct link *link);
 void sources_close(struct link *link, bool has_crashed);
 bool sources_have_in_hand(struct link *link); /* without the GIL; no source may be closing */
 void sources_free(struct link *link);
+/* If librailgun has refused a batch because one record is too large, add the record's index to
+ * rg_last_error, as the server does. `result` is that of the publish. */
+void name_large_record(struct rg_client *client, int result, const struct rg_message *messages,
+                       size_t count);
 /* Count the failures in hub->failed as losses. Lock held. */
 void outcomes_to_losses(struct hub *hub);
 

@@ -4,6 +4,8 @@
 
 #include "client/base/client.h"
 #include "client/base/event_loop.h"
+#include "client/publish/publish.h"
+#include "common/base/causes.h"
 
 enum { LOG_PAUSE_US = 10 * 1000 * 1000 };
 
@@ -20,6 +22,7 @@ struct outcome {
     struct list of_failed;
     bool is_seen; /* a failure need not be reported otherwise */
     bool is_dropped;
+    bool is_commit, is_duplicate;
     int code;
     struct rg_client *client; /* only for its callback */
     uint64_t offset, request;
@@ -82,22 +85,28 @@ static void outcome_end(struct outcome *self, int code, uint64_t offset, const c
     hub_unlock(hub);
 }
 
-static void on_published(void *ud, int result, uint64_t offset)
+static void publish_end(struct outcome *self, int result, uint64_t offset, bool is_duplicate)
 {
-    struct outcome *self = ud;
     char cause[CLIENT_DETAIL_SIZE + sizeof(self->stream) + 16];
     cause[0] = '\0';
     if (result < 0) {
         (void) snprintf(cause, sizeof(cause), "stream '%s': %s", self->stream, rg_last_error(NULL));
     }
     struct rg_place place = rg_place_of(self->client, self->stream, offset);
-    self->partition = place.partition; /* nobody reads it before the flag is raised */
+    self->partition = place.partition; /* nobody reads these two before the flag is raised */
+    self->is_duplicate = is_duplicate;
     outcome_end(self, result, place.offset, cause);
+}
+
+static void on_published(void *ud, int result, uint64_t offset)
+{
+    publish_end(ud, result, offset, publish_was_duplicate());
 }
 
 static void on_batch_published(void *ud, int result, const struct rg_published *published)
 {
-    on_published(ud, result, result == 0 ? published->base_offset : 0);
+    publish_end(ud, result, result == 0 ? published->base_offset : 0,
+                result == 0 && published->count == 0);
 }
 
 static void on_committed(void *ud, int result)
@@ -230,8 +239,11 @@ static PyObject *receipt_result(PyObject *object, PyObject *Py_UNUSED(nothing))
     if (!receipt_set_seen(self)) {
         return fail_with(RG_ERR_TIMEOUT, "there is no result yet", 0);
     }
+    if (outcome->is_commit && outcome->code == RG_ERR_WRONG_OFFSET) {
+        return fail_by("commit_conflict_of", outcome->code, outcome->cause, 0);
+    }
     return outcome->code < 0 ? fail_with(outcome->code, outcome->cause, 0)
-                             : PyLong_FromUnsignedLongLong(outcome->offset);
+                             : offset_to(outcome->offset, outcome->is_duplicate);
 }
 
 static PyObject *receipt_partition(PyObject *object, PyObject *Py_UNUSED(nothing))
@@ -244,11 +256,7 @@ static PyObject *receipt_replies(PyObject *object, PyObject *Py_UNUSED(nothing))
     const struct outcome *outcome = ((struct receipt *) object)->outcome;
     PyObject *list = PyList_New(0);
     for (const struct reply *at = outcome->replies; list != NULL && at != NULL; at = at->older) {
-        PyObject *reply = delivery_to(&at->delivery);
-        if (reply == NULL || PyList_Append(list, reply) < 0) {
-            Py_CLEAR(list);
-        }
-        Py_XDECREF(reply);
+        items_add(&list, delivery_to(&at->delivery));
     }
     return list;
 }
@@ -280,6 +288,25 @@ PyType_Spec receipt_spec = {"railgun._native.Receipt", sizeof(struct receipt), 0
                             Py_TPFLAGS_DISALLOW_INSTANTIATION, slots};
 
 /* --- streams --- */
+
+void name_large_record(struct rg_client *client, int result, const struct rg_message *messages,
+                       size_t count)
+{
+    if (result != RG_ERR_TOO_LARGE || count == 1) {
+        return;
+    }
+    LOCAL_BUF(scratch);
+    client_lock(client);
+    for (size_t i = 0; i < count; i++) {
+        buf_reset(&scratch);
+        if (publish_encode(client, &messages[i], &scratch) == RG_ERR_TOO_LARGE) {
+            buf_printf(&scratch, "record %zu" PHRASE_OF_RECORD "%s", i, rg_last_error(NULL));
+            (void) error_note(result, "%s", buf_text(&scratch));
+            break;
+        }
+    }
+    client_unlock(client);
+}
 
 static PyObject *publish(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
@@ -313,9 +340,10 @@ static PyObject *publish_batch(PyObject *Py_UNUSED(module), PyObject *arguments)
     if (PyArg_ParseTuple(arguments, "O!sO", link_type, &link, &stream, &records) &&
         (messages = messages_from(&keep, records, &count)) != NULL &&
         (receipt = receipt_new(link, stream)) != NULL) {
-        started =
-            receipt_started(receipt, rg_publish_batch_async(link->client, stream, messages, count,
-                                                            on_batch_published, receipt->outcome));
+        int result = rg_publish_batch_async(link->client, stream, messages, count,
+                                            on_batch_published, receipt->outcome);
+        name_large_record(link->client, result, messages, count);
+        started = receipt_started(receipt, result);
     }
     keep_release(&keep);
     return started;
@@ -341,9 +369,10 @@ static PyObject *publish_expecting(PyObject *Py_UNUSED(module), PyObject *argume
         bytes_from(&keep, fence, "fence", &expect.fence) &&
         (messages = messages_from(&keep, records, &count)) != NULL && link_enter(link)) {
         int result = rg_publish_batch(link->client, stream, messages, count, &expect, &published);
+        name_large_record(link->client, result, messages, count);
         struct rg_place place = rg_place_of(link->client, stream, published.base_offset);
         link_leave();
-        offset = result == 0 ? PyLong_FromUnsignedLongLong(place.offset)
+        offset = result == 0 ? offset_to(place.offset, published.count == 0)
                              : fail_with(result, rg_last_error(NULL), published.next_offset);
     }
     keep_release(&keep);
@@ -367,6 +396,25 @@ static bool messages_are_held(PyObject *messages)
            fail_with(RG_ERR_STALE_DELIVERY, "a message is settled already, or was taken back", 0);
 }
 
+/* From a stream, its records, and the if_offset of an append or None. */
+static bool output_from(struct keep *keep, PyObject *parts, struct rg_output *ret_output)
+{
+    PyObject *records, *condition;
+    struct rg_message *messages = NULL;
+    if (!PyArg_ParseTuple(parts, "sOO", &ret_output->stream, &records, &condition) ||
+        (messages = messages_from(keep, records, &ret_output->count)) == NULL) {
+        return false;
+    }
+    ret_output->messages = messages;
+    if (condition == Py_None) {
+        return true;
+    }
+    uint64_t *if_offset = keep_array(keep, 1, sizeof(*if_offset));
+    *if_offset = PyLong_AsUnsignedLongLong(condition);
+    header_add(keep, &messages->headers, &messages->header_count, rg_with_if_offset(if_offset));
+    return !PyErr_Occurred();
+}
+
 static bool txn_from(struct keep *keep, const struct source_object *source, PyObject *messages,
                      PyObject *outputs, struct rg_txn *ret_txn)
 {
@@ -376,10 +424,7 @@ static bool txn_from(struct keep *keep, const struct source_object *source, PyOb
     struct rg_output *items = keep_array(keep, output_count, sizeof(*items));
     *ret_txn = (struct rg_txn){offsets, offset_count, items, output_count};
     for (size_t i = 0; i < output_count; i++) {
-        PyObject *records = NULL;
-        if (!PyArg_ParseTuple(PyTuple_GetItem(outputs, (Py_ssize_t) i), "sO", &items[i].stream,
-                              &records) ||
-            (items[i].messages = messages_from(keep, records, &items[i].count)) == NULL) {
+        if (!output_from(keep, PyTuple_GetItem(outputs, (Py_ssize_t) i), &items[i])) {
             return false;
         }
     }
@@ -405,6 +450,7 @@ static PyObject *commit(PyObject *Py_UNUSED(module), PyObject *arguments)
                          &PyTuple_Type, &outputs) &&
         txn_from(&keep, source, messages, outputs, &txn) &&
         (receipt = receipt_new(source->link, "")) != NULL) {
+        receipt->outcome->is_commit = true;
         struct rg_consumer *consumer = source_consumer(source);
         int result = consumer != NULL
                          ? rg_commit_async(consumer, &txn, on_committed, receipt->outcome)

@@ -6,6 +6,8 @@
 
 #include "client/base/event_loop.h"
 #include "client/consume/wakeup.h"
+#include "client/topics/subscription.h"
+#include "common/base/minmax.h"
 
 enum {
     EVENTS_MAX = 256,  /* more events replace the oldest ones */
@@ -251,15 +253,17 @@ static PyObject *open_consumer(PyObject *Py_UNUSED(module), PyObject *arguments)
     const char *stream, *group, *filter;
     unsigned flags = 0;
     unsigned work_ms = 0;
-    if (!PyArg_ParseTuple(arguments, "O!OszzIIO!", link_type, &link, &owner, &stream, &group,
-                          &filter, &flags, &work_ms, &PyDict_Type, &given) ||
+    const uint8_t *stream_id = NULL;
+    if (!PyArg_ParseTuple(arguments, "O!OszzIIO!O&", link_type, &link, &owner, &stream, &group,
+                          &filter, &flags, &work_ms, &PyDict_Type, &given, stream_id_from,
+                          &stream_id) ||
         !fields_from(given, fields, &options) || (self = source_opening(link, owner)) == NULL) {
         return NULL;
     }
     options.ud = self->source;
     self->source->stream = mem_strdup(stream);
-    int result = rg_consume_with(link->client, stream, group, &options, filter, flags,
-                                 &self->source->consumer);
+    int result = rg_consume_pinned(link->client, stream, stream_id, group, &options, filter, flags,
+                                   &self->source->consumer);
     if (result == 0 && work_ms != 0) {
         result = rg_consumer_limit_work(self->source->consumer, work_ms);
     }
@@ -281,15 +285,18 @@ static PyObject *open_reader(PyObject *Py_UNUSED(module), PyObject *arguments)
     PyObject *owner, *given, *key;
     const char *stream = NULL;
     int last_per_key = 0;
-    if (!PyArg_ParseTuple(arguments, "O!OszOpO!", link_type, &link, &owner, &stream,
-                          &options.filter, &key, &last_per_key, &PyDict_Type, &given) ||
+    const uint8_t *stream_id = NULL;
+    if (!PyArg_ParseTuple(arguments, "O!OszOpO!O&", link_type, &link, &owner, &stream,
+                          &options.filter, &key, &last_per_key, &PyDict_Type, &given,
+                          stream_id_from, &stream_id) ||
         !key_from(key, &options.key) || !fields_from(given, fields, &start) ||
         (self = source_opening(link, owner)) == NULL) {
         return NULL;
     }
     options.last_per_key = last_per_key;
     self->source->stream = mem_strdup(stream);
-    int result = rg_reader_open_with(link->client, stream, start, &options, &self->source->reader);
+    int result = rg_reader_open_pinned(link->client, stream, stream_id, start, &options,
+                                       &self->source->reader);
     if (result == 0) {
         reader_set_wakeup(self->source->reader, source_wake, self->source);
     }
@@ -366,14 +373,30 @@ struct rg_consumer *source_consumer_if_open(const struct source_object *self)
     return is_open ? self->source->consumer : NULL;
 }
 
-static void credit_renew(struct source *self, size_t size)
+/* Count what librailgun has dropped as used. Late requests use up credit, but are never taken. */
+static void credit_recount(struct source *self)
 {
-    size_t faded = self->recent_size - self->recent_size / CREDIT_MAX;
-    self->recent_size = size > faded ? size : faded;
+    struct rg_subscription *subscription = self->subscription;
+    client_lock(subscription->client);
+    self->credit = min_u64(self->credit, subscription->credit_left + subscription->queued_messages);
+    client_unlock(subscription->client);
+}
+
+/* `taken` is NULL if no message was there. */
+static void credit_renew(struct source *self, const struct rg_es_delivery *taken)
+{
+    if (taken != NULL) {
+        size_t faded = self->recent_size - self->recent_size / CREDIT_MAX;
+        self->recent_size = max_u64(taken->raw.size, faded);
+        self->credit -= self->credit != 0;
+    }
+    if (taken == NULL || taken->reply_to.size != 0) {
+        credit_recount(self);
+    }
     size_t wanted = CREDIT_BYTES / (self->recent_size + 1);
     wanted = wanted < CREDIT_MIN ? CREDIT_MIN : wanted > CREDIT_MAX ? CREDIT_MAX : wanted;
+    wanted = self->recent_size == 0 ? CREDIT_MIN : wanted; /* no size is known yet */
     wanted = self->is_member ? CREDIT_OF_MEMBER : wanted;
-    self->credit -= self->credit != 0;
     if (self->credit <= wanted / 2 || self->credit + CREDIT_STEP <= wanted) {
         /* fails only if the subscription is closed */
         (void) rg_subscription_grant(self->subscription, wanted - self->credit);
@@ -386,10 +409,16 @@ static PyObject *source_next(struct source_object *self)
     struct source *source = self->source;
     struct rg_record record;
     struct rg_es_delivery delivery;
+    if (source->subscription != NULL && source->is_draining) {
+        Py_RETURN_NONE;
+    }
     int result = source->consumer != NULL ? rg_consumer_next(source->consumer, 0, &record)
                  : source->reader != NULL
                      ? rg_reader_next(source->reader, 0, &record)
                      : rg_subscription_next(source->subscription, 0, &delivery);
+    if (source->has_credit && (result == 0 || result == RG_ERR_AGAIN)) {
+        credit_renew(source, result == 0 ? &delivery : NULL);
+    }
     if (result < 0) {
         return result == RG_ERR_AGAIN ? Py_NewRef(Py_None) : fail(result);
     }
@@ -397,10 +426,12 @@ static PyObject *source_next(struct source_object *self)
         return record_new(&record, rg_place_of(self->link->client, source->stream, record.offset),
                           source->consumer != NULL ? self : NULL);
     }
-    if (source->has_credit) {
-        credit_renew(source, delivery.raw.size);
+    uint32_t left_ms = rg_time_left_ms(source->subscription, &delivery);
+    PyObject *parts = delivery_to(&delivery);
+    if (left_ms == UINT32_MAX) {
+        return Py_BuildValue("NO", parts, Py_None);
     }
-    return delivery_to(&delivery);
+    return Py_BuildValue("Nd", parts, left_ms / 1e3);
 }
 
 static PyObject *source_take(PyObject *object, PyObject *Py_UNUSED(nothing))
@@ -475,6 +506,18 @@ static PyObject *source_caught_up(PyObject *object, PyObject *Py_UNUSED(nothing)
 {
     struct source_object *self = (struct source_object *) object;
     return source_is_open(self) ? PyBool_FromLong(rg_reader_caught_up(self->source->reader)) : NULL;
+}
+
+static PyObject *source_stream_id(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct source_object *self = (struct source_object *) object;
+    if (!source_is_open(self)) {
+        return NULL;
+    }
+    const uint8_t *id = self->source->consumer != NULL
+                            ? rg_consumer_stream_id(self->source->consumer)
+                            : rg_reader_stream_id(self->source->reader);
+    return id != NULL ? bytes_to((struct rg_bytes){id, STREAM_ID_BYTES}) : Py_NewRef(Py_None);
 }
 
 static PyObject *source_group(PyObject *object, PyObject *Py_UNUSED(nothing))
@@ -629,6 +672,7 @@ static PyMethodDef methods[] = {
     {"watch", source_watch, METH_NOARGS, NULL},
     {"position", source_position, METH_NOARGS, NULL},
     {"caught_up", source_caught_up, METH_NOARGS, NULL},
+    {"stream_id", source_stream_id, METH_NOARGS, NULL},
     {"group", source_group, METH_NOARGS, NULL},
     {"drain", source_drain, METH_O, NULL},
     {"is_strict", source_is_strict, METH_NOARGS, NULL},

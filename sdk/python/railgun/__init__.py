@@ -7,21 +7,23 @@
             bill(message.text)
             message.ack()
 """
-from . import aio
+from . import aio, push
 from ._blocking import Client, Consumer, Delivery, Reader, Receipt, Stream, Subscription, connect
 from ._errors import (ClosedError, DeniedError, Error, NoRespondersError, NotFoundError,
                       ResponderFailedError, TimeoutError, UsageError, WrongOffsetError)
-from ._native import VERSION, Message, Record
-from ._sources import Reply
+from ._native import VERSION, Message, Offset, Record
 from ._timers import Cancelled, CancelTimer, NewTimer, Timer
-from ._values import Data, Event, GroupInfo, Headers, Mode, NewRecord, Start, StreamInfo, Texts
+from ._topics import Reply
+from ._values import (Append, Data, DeadLetter, Event, GroupInfo, Headers, Mode, NewRecord, Start,
+                      StreamId, StreamInfo, Texts)
 
 __version__ = VERSION
-__all__ = ["CancelTimer", "Cancelled", "Client", "ClosedError", "Consumer", "Data", "Delivery",
-           "DeniedError", "Error", "Event", "GroupInfo", "Headers", "Message", "Mode", "NewRecord",
-           "NewTimer", "NoRespondersError", "NotFoundError", "Reader", "Receipt", "Record", "Reply",
-           "ResponderFailedError", "Start", "Stream", "StreamInfo", "Subscription", "Texts",
-           "TimeoutError", "Timer", "UsageError", "WrongOffsetError", "aio", "connect"]
+__all__ = ["Append", "CancelTimer", "Cancelled", "Client", "ClosedError", "Consumer", "Data",
+           "DeadLetter", "Delivery", "DeniedError", "Error", "Event", "GroupInfo", "Headers",
+           "Message", "Mode", "NewRecord", "NewTimer", "NoRespondersError", "NotFoundError",
+           "Offset", "Reader", "Receipt", "Record", "Reply", "ResponderFailedError", "Start",
+           "Stream", "StreamId", "StreamInfo", "Subscription", "Texts", "TimeoutError", "Timer",
+           "UsageError", "WrongOffsetError", "aio", "connect", "push"]
 
 for _class in (Error, *Error.__subclasses__()):  # tracebacks show the public name
     _class.__module__ = __name__

@@ -5,9 +5,9 @@ import inspect
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
-from . import _native, _sources, aio
+from . import _native, _sources, _topics, aio
 from ._errors import Error
-from ._native import Message, Record
+from ._native import Message, Offset, Record
 from ._opening import with_first
 from ._session import Session, clear_frames
 from ._values import Data, Headers, Seconds
@@ -52,7 +52,7 @@ class Receipt(_sources.Pending):
     """The result of a publish or a commit in the background."""
     __slots__ = ()
 
-    def result(self, timeout: Seconds | None = None) -> int:
+    def result(self, timeout: Seconds | None = None) -> Offset:
         """Waits until it is on stable storage, and returns the offset (0 for a commit).
 
         If `timeout` passes first, raises TimeoutError; the publish or commit goes on."""
@@ -63,7 +63,7 @@ def receipt_of(started: aio.Receipt) -> Receipt:
     return Receipt(started._session, started._receipt)
 
 
-class Delivery(_sources.Delivered):
+class Delivery(_topics.Delivered):
     """A message of a topic."""
     __slots__ = ()
 
@@ -126,6 +126,11 @@ class Reader(Source[Record]):
         """Where a new reader would go on. That of a whole Kafka topic cannot."""
         return self._inner.offset
 
+    @property
+    def stream_id(self) -> bytes | None:
+        """The stream's ID, to save with an offset. None if the first read found damaged data."""
+        return self._inner.stream_id
+
     catch_up = blocking(aio.Reader.catch_up)
 
 
@@ -144,6 +149,11 @@ class Consumer(Source[Message]):
     def group(self) -> str:
         """The name of the group, also if the server has chosen it."""
         return self._inner.group
+
+    @property
+    def stream_id(self) -> bytes | None:
+        """The stream's ID, to save with an offset. None for a whole Kafka topic."""
+        return self._inner.stream_id
 
     def drain(self) -> None:
         """Takes no more messages, and ends all loops. Those taken can still be acknowledged or
@@ -178,14 +188,24 @@ class Subscription(Source[Delivery]):
     _inner: aio.Subscription
 
     def __init__(self, inner: Any) -> None:
-        inner._take = _sources.deliveries(inner._session, inner._source, Delivery)
+        inner._take = _topics.deliveries(inner._session, inner._source, Delivery)
         super().__init__(inner)
 
-    def run(self, handler: Callable[[Delivery], Data | None]) -> None:
+    def drain(self) -> None:
+        """Unsubscribes, and ends all loops. Requests that were not taken go to other members of the
+        group. Those taken can still be answered, and `run` and `close` wait for running handlers.
+        Does not wait, so a signal handler may call it."""
+        self._inner.drain()
+
+    def run(self, handler: Callable[[Delivery], Data | None], concurrency: int = 1,
+            timeout: Seconds | None = None) -> None:
         """Calls the handler for each message. What it returns, unless None, is the reply to a
-        request. If it raises an exception, logs it, fails the request with it, and goes on."""
+        request. If it raises an exception, logs it, fails the request with it, and goes on.
+
+        `concurrency`, `timeout` and SIGTERM act as in `Consumer.run`. A timeout fails the request.
+        No handler begins after the deadline of its request."""
         try:
-            run(self._inner.run(plain(handler)))
+            run(self._inner.run(plain(handler), concurrency, timeout))
         except BaseException as interrupt:
             clear_frames(interrupt)
             del self
@@ -228,6 +248,8 @@ class Stream:
         return Receipt(session, receipt)
 
     publish_batch = blocking(aio.Stream.publish_batch)
+    append = blocking(aio.Stream.append)
+    history = blocking(aio.Stream.history)
     schedule = blocking(aio.Stream.schedule)
     schedule_all = blocking(aio.Stream.schedule_all)
     cancel = blocking(aio.Stream.cancel)
@@ -240,11 +262,18 @@ class Stream:
     keys = blocking(aio.Stream.keys)
     watch = wrapping(aio.Stream.watch, Reader)
     remove = blocking(aio.Stream.remove)
+    purge = blocking(aio.Stream.purge)
     read = wrapping(aio.Stream.read, Reader)
     consume = wrapping(aio.Stream.consume, Consumer)
     ensure_group = blocking(aio.Stream.ensure_group)
     group_info = blocking(aio.Stream.group_info)
     seek_group = blocking(aio.Stream.seek_group)
+    pause_group = blocking(aio.Stream.pause_group)
+    resume_group = blocking(aio.Stream.resume_group)
+    release_group = blocking(aio.Stream.release_group)
+    dead_letters = blocking(aio.Stream.dead_letters)
+    replay_dead_letters = blocking(aio.Stream.replay_dead_letters)
+    drop_dead_letters = blocking(aio.Stream.drop_dead_letters)
     set_floor = blocking(aio.Stream.set_floor)
     texts = blocking(aio.Stream.texts)
     delete_group = blocking(aio.Stream.delete_group)

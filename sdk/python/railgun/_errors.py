@@ -1,4 +1,4 @@
-"""The exceptions. The extension module calls error_of and log_loss."""
+"""The exceptions. The extension module calls log_loss, and the functions that make errors."""
 import builtins
 import logging
 import sys
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from . import _gevent, _native
 
 if TYPE_CHECKING:
-    from ._sources import Reply
+    from ._topics import Reply
 
 log = logging.getLogger("railgun")
 is_exiting = False
@@ -82,7 +82,8 @@ class UsageError(Error, ValueError):
 class WrongOffsetError(Error):
     """An expectation does not hold, so nothing was stored."""
     next_offset = 0  # of the stream
-    key_offset = 0  # instead, after `put` and `delete_key`: the right `if_offset`
+    key_offset = 0  # instead, after `append`, `put` and `delete_key`: the right `if_offset`
+    _is_of_commit = False
 
 
 CLASSES: dict[int, type[Error]] = {
@@ -102,6 +103,24 @@ def error_of(code: int, cause: str, next_offset: int = 0) -> BaseException:
     if isinstance(error, WrongOffsetError):
         error.next_offset = next_offset
     return error
+
+
+def key_conflict_of(code: int, cause: str, key_offset: int) -> WrongOffsetError:
+    error = WrongOffsetError(code, cause)
+    error.key_offset, error.remedy = key_offset, "get the key, then decide again"
+    return error
+
+
+def commit_conflict_of(code: int, cause: str, _: int) -> WrongOffsetError:
+    error = WrongOffsetError(code, cause)
+    error._is_of_commit = True
+    error.remedy = "take the next message: those of the commit come again. Then get the key anew"
+    return error
+
+
+def is_commit_conflict(error: BaseException | None) -> bool:
+    """Has the append of a commit failed? Then librailgun has given the messages back already."""
+    return isinstance(error, WrongOffsetError) and error._is_of_commit
 
 
 def log_loss(code: int, cause: str, _: int) -> None:

@@ -1,5 +1,6 @@
-"""`Consumer.run`. A *job* is a call of the handler. It has one of the *places* until it ends or its
-time is over. Must never take a message without a free place, nor wait for a job without one."""
+"""`Consumer.run` and `Subscription.run`. A *job* is a call of the handler. It has one of the
+*places* until it ends or its time is over. Must never take a message without a free place, nor wait
+for a job without one."""
 import asyncio
 import contextlib
 import contextvars
@@ -8,63 +9,79 @@ import inspect
 import math
 import operator
 import queue
+import sys
 import time
 from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any, NoReturn
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 from . import _failures, _gevent, _sigterm
-from ._errors import CLOSED, USAGE, Error, UsageError, log
-from ._native import Message
+from ._errors import CLOSED, USAGE, Error, UsageError, is_commit_conflict, log
 from ._session import GRACE_SECONDS, AsyncSession, RealQueue, submit, wake
 from ._values import Event, Seconds, seconds_of
 
 if TYPE_CHECKING:
-    from ._sources import Consumer
+    from ._sources import JobSource
 
-Handler = Callable[[Message], object]
+Handler = Callable[[Any], object]
 LOOK_SECONDS = 0.1  # how often to look at the jobs and events while waiting for something else
 TOO_LONG = "the handler took too long"
 tasks: set[asyncio.Task[None]] = set()  # an event loop keeps none alive
 
 
-async def run(consumer: "Consumer", handler: Handler, concurrency: int,
+class JobMessage(Protocol):
+    """The message of a job: a consumer's Message, or a subscription's DeliveryJob. An exception
+    that leaves `with message:` fails the job, and so does `nack`."""
+
+    @property
+    def offset(self) -> int: ...
+    @property
+    def _is_settled(self) -> bool: ...
+    def nack(self, *, reason: str | None = None, count: bool = True) -> None: ...
+    def __enter__(self) -> "JobMessage": ...
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                 traceback: TracebackType | None, /) -> None: ...
+
+
+async def run(source: "JobSource[Any]", handler: Handler, concurrency: int,
               timeout: Seconds | None) -> None:
     if not callable(handler):  # else it would fail each message
         raise TypeError(f"handler must be a function, not {type(handler)}")
-    limit = min(seconds_of("timeout", timeout), consumer._max_work)
+    limit = min(seconds_of("timeout", timeout), source._max_work)
     if operator.index(concurrency) < 1 or limit == 0:
         raise UsageError(USAGE, "concurrency is at least 1, and a timeout is more than 0")
     is_pool = concurrency > 1 or timeout is not None
-    is_async = isinstance(consumer._session, AsyncSession)
+    is_async = isinstance(source._session, AsyncSession)
     if is_async and is_pool and not inspect.iscoroutinefunction(handler):
         handler = functools.partial(call_in_thread, handler)
     kind = Tasks if is_async else Threads if is_pool else CallingThread
-    worker = kind(consumer, handler, concurrency, limit)
-    consumer._begin()
-    async with _sigterm.Draining(worker, consumer._session):
+    worker = kind(source, source._job_handler(handler), concurrency, limit)
+    source._begin()
+    async with _sigterm.Draining(worker, source._session):
         try:
             await (worker.serve() if is_pool else worker.serve_singly())
         except _failures.EXITS as end:
-            consumer._fail(end)
+            source._fail(end)
             raise
         finally:
-            consumer._at_work.pop(worker.loop_number, None)
+            source._at_work.pop(worker.loop_number, None)
         if worker.refusal:
             raise worker.refusal
-        await consumer._finish_drain()
+        await source._finish_drain()
 
 
 class Worker:
     """Subclasses say where jobs run."""
 
-    def __init__(self, consumer: "Consumer", handler: Handler, places: int, limit: float) -> None:
-        self.consumer = consumer
+    def __init__(self, source: "JobSource[Any]", handler: Handler, places: int,
+                 limit: float) -> None:
+        self.source = source
         self.handler = handler
         self.places = places
         self.limit = limit
-        self.idle_limit = consumer._timeout
-        self.jobs: dict[Message, float] = {}  # those that have a place, and their deadlines
-        self.cancels: dict[Message, Callable[[], object]] = {}  # of those that can be cancelled
+        self.idle_limit = source._timeout
+        self.jobs: dict[JobMessage, float] = {}  # those that have a place, and their deadlines
+        self.cancels: dict[JobMessage, Callable[[], object]] = {}  # where that is possible
         self.due = math.inf  # no deadline is earlier
         self.is_taking = True
         self.errors: list[BaseException] = []  # from other threads or tasks; they end the run
@@ -72,7 +89,7 @@ class Worker:
         self.runner = _failures.current_taker()
         self.loop_number: int = _failures.begin_loop()
 
-    def start(self, message: Message) -> None:
+    def start(self, message: JobMessage) -> None:
         raise NotImplementedError
 
     async def wait(self, seconds: float) -> None:
@@ -83,20 +100,20 @@ class Worker:
         raise NotImplementedError
 
     def drain(self) -> None:
-        self.consumer.drain()
+        self.source.drain()
 
     def has_drained(self) -> bool:
         """Only a drain's limit cuts a job off, and only before the job's ack."""
-        consumer, jobs = self.consumer, self.jobs.copy()
-        return (consumer._is_draining and consumer._source.has_ended()
-                and (not jobs or time.monotonic() >= consumer._drain_ends)
+        source, jobs = self.source, self.jobs.copy()
+        return (source._is_draining and source._source.has_ended()
+                and (not jobs or time.monotonic() >= source._drain_ends)
                 and not any(message._is_settled for message in jobs))
 
-    def report(self, message: Message) -> None:
-        if message in self.jobs and not self.consumer._is_closed:
-            where = f" of partition {message.partition}" if message.partition else ""
-            log.exception("railgun: %s: offset %d%s has failed", self.consumer._name,
-                          message.offset, where)
+    def report(self, message: JobMessage) -> None:
+        source = self.source
+        is_retry = is_commit_conflict(sys.exception())
+        if message in self.jobs and not source._is_closed and not is_retry:
+            log.exception("railgun: %s: %s has failed", source._name, source._describe(message))
 
     def pass_on(self, error: asyncio.CancelledError) -> NoReturn:
         """A cancelled job has failed, unless all of `run` is cancelled."""
@@ -104,28 +121,27 @@ class Worker:
             raise error
         raise RuntimeError("the handler, or something that it awaited, was cancelled") from error
 
-    async def take(self, seconds: float) -> Message | None:
-        consumer = self.consumer
+    async def take(self, seconds: float) -> JobMessage | None:
+        source = self.source
         try:
-            message = (await consumer._pull_one(seconds) if consumer._is_on_demand
-                       else await consumer._receive(seconds))
+            message = await source._receive_job(seconds)
         except Error as error:
-            if not consumer._was_closed():
-                if error.retryable and error.code != CLOSED and consumer._is_on_demand:
-                    await consumer._session.sleep(LOOK_SECONDS)
+            if not source._was_closed():
+                if error.retryable and error.code != CLOSED and source._is_on_demand:
+                    await source._session.sleep(LOOK_SECONDS)
                     return None
                 self.refusal = error
             message = None
-        if message is None and (consumer._has_ended or consumer._turned_away or self.refusal
-                                or consumer._was_closed()):
+        if message is None and (source._has_ended or source._turned_away or self.refusal
+                                or source._was_closed()):
             self.is_taking = False
         return message
 
     async def serve_singly(self) -> None:
         """Runs the jobs in the caller's thread or task."""
-        session, take = self.consumer._session, self.consumer._take
+        session, take = self.source._session, self.source._take_job
         handler, jobs, limit = self.handler, self.jobs, self.limit
-        self.consumer._at_work[self.loop_number] = _failures.begin_work()
+        self.source._at_work[self.loop_number] = _failures.begin_work()
         while True:
             if session.must_yield():
                 await session.sleep(0)
@@ -157,22 +173,22 @@ class Worker:
 
     async def serve(self) -> None:
         """Starts the jobs in other threads or tasks."""
-        consumer = self.consumer
+        source = self.source
         idle_end = time.monotonic() + self.idle_limit
         while (self.is_taking or self.jobs and not self.has_drained()) and not self.errors:
-            if consumer._session.must_yield():
-                await consumer._session.sleep(0)
+            if source._session.must_yield():
+                await source._session.sleep(0)
             self.expire()
             count = len(self.jobs)
-            if not self.is_taking or count >= (1 if consumer._source.is_strict() else self.places):
-                consumer._tell_events()
+            if not self.is_taking or count >= (1 if source._source.is_strict() else self.places):
+                source._tell_events()
                 await self.wait(self.pause())
-                if consumer._is_draining:
+                if source._is_draining:
                     await self.take(0)  # only learns that no more will come
             elif message := await self.take(self.pause()):
                 self.jobs[message.__enter__()] = deadline = time.monotonic() + self.limit
                 self.due = min(self.due, deadline)
-                consumer._at_work[message] = None  # until it has begun
+                source._at_work[message] = None  # until it has begun
                 self.start(message)
             elif count == 0:
                 if time.monotonic() >= idle_end:
@@ -185,13 +201,13 @@ class Worker:
     def pause(self) -> float:
         return max(min(self.due - time.monotonic(), LOOK_SECONDS), 0)
 
-    async def call(self, message: Message) -> None:
+    async def call(self, message: JobMessage) -> None:
         await finished(self.handler(message))
 
-    async def work(self, message: Message) -> None:
+    async def work(self, message: JobMessage) -> None:
         try:
             if message in self.jobs:
-                self.consumer._at_work[message] = _failures.begin_work()
+                self.source._at_work[message] = _failures.begin_work()
                 with message:
                     await self.call(message)
         except Exception:
@@ -202,15 +218,15 @@ class Worker:
             if message in self.jobs:
                 self.errors.append(error)
         finally:
-            self.consumer._at_work.pop(message, None)
+            self.source._at_work.pop(message, None)
             self.cancels.pop(message, None)
             self.jobs.pop(message, None)
             self.ring()
 
-    def give_up(self, message: Message, reason: str | None) -> None:
+    def give_up(self, message: JobMessage, reason: str | None) -> None:
         """Nothing that the handler does with the message counts after this."""
-        self.consumer._at_work.pop(message, None)
-        with contextlib.suppress(Error), message:  # the consumer may be closed
+        self.source._at_work.pop(message, None)
+        with contextlib.suppress(Error), message:  # the source may be closed
             message.nack(reason=reason, count=reason is not None)
         if cancel := self.cancels.pop(message, None):
             cancel()
@@ -226,15 +242,16 @@ class Worker:
         for message in late:
             self.give_up(message, TOO_LONG)
         for message in late:
-            self.consumer._tell(Event("deadline", 0, message.offset, message.offset, 1, TOO_LONG))
+            self.source._tell(Event("deadline", 0, message.offset, message.offset, 1, TOO_LONG))
         return bool(late)
 
 
 class Threads(Worker):
     """Under gevent, greenlets. Neither keep the process from ending."""
 
-    def __init__(self, consumer: "Consumer", handler: Handler, places: int, limit: float) -> None:
-        super().__init__(consumer, handler, places, limit)
+    def __init__(self, source: "JobSource[Any]", handler: Handler, places: int,
+                 limit: float) -> None:
+        super().__init__(source, handler, places, limit)
         self.gevent: Any = __import__("gevent.queue") if _gevent.is_in_use() else None
         self.bell = self.gevent.queue.Queue() if self.gevent else RealQueue()
 
@@ -245,12 +262,12 @@ class Threads(Worker):
         job = functools.partial(contextvars.copy_context().run, complete)
         return self.gevent.spawn(job) if self.gevent else submit(job)
 
-    def start(self, message: Message) -> None:
+    def start(self, message: JobMessage) -> None:
         job = self.spawn(lambda: self.work(message))
         if self.gevent:
             self.cancels[message] = lambda: job.kill(block=False)
 
-    async def call(self, message: Message) -> None:
+    async def call(self, message: JobMessage) -> None:
         try:
             await super().call(message)
         except (Exception, *_failures.EXITS):
@@ -301,7 +318,7 @@ class CallingThread(Threads):
                 raise error
             time.sleep(LOOK_SECONDS / 10)
 
-    async def call(self, message: Message) -> None:
+    async def call(self, message: JobMessage) -> None:
         try:
             await super().call(message)
         except Exception as error:
@@ -317,9 +334,10 @@ class Tasks(Worker):
     is_cancelled = False
     looked_at = math.inf
 
-    def __init__(self, consumer: "Consumer", handler: Handler, places: int, limit: float) -> None:
-        super().__init__(consumer, handler, places, limit)
-        self.spared: set[Message] = set()
+    def __init__(self, source: "JobSource[Any]", handler: Handler, places: int,
+                 limit: float) -> None:
+        super().__init__(source, handler, places, limit)
+        self.spared: set[JobMessage] = set()
 
     def expire(self) -> bool:
         """If one job has blocked the event loop, the others get that time back, but only once."""
@@ -360,14 +378,14 @@ class Tasks(Worker):
             while self.jobs:
                 self.give_up(self.jobs.popitem()[0], None)
 
-    def start(self, message: Message) -> None:
+    def start(self, message: JobMessage) -> None:
         task = asyncio.create_task(self.work(message))
         if not task.done():  # it may be eager
             tasks.add(task)
             task.add_done_callback(tasks.discard)
             self.cancels[message] = task.cancel
 
-    async def call(self, message: Message) -> None:
+    async def call(self, message: JobMessage) -> None:
         try:
             await super().call(message)
         except asyncio.CancelledError as error:
@@ -392,7 +410,7 @@ class Tasks(Worker):
             wake(self.bell, True)
 
 
-async def call_in_thread(handler: Handler, message: Message) -> None:
+async def call_in_thread(handler: Handler, message: object) -> object:
     """Unlike with `asyncio.to_thread`, a hung call takes no thread from others, and does not keep
     the process from ending."""
     context = contextvars.copy_context()
@@ -400,7 +418,7 @@ async def call_in_thread(handler: Handler, message: Message) -> None:
     done, loop = asyncio.Event(), asyncio.get_running_loop()
     job.add_done_callback(lambda _: loop.is_closed() or loop.call_soon_threadsafe(done.set))
     await done.wait()
-    await finished(job.result())
+    return await finished(job.result())
 
 
 async def finished(result: Any) -> Any:

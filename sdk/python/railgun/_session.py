@@ -194,7 +194,7 @@ class Session:
         self.timeout = timeout
         self.is_closed = False
         self.lanes: dict[Hashable, asyncio.Lock] = {}  # those in which tasks wait for room
-        self.draining: "weakref.WeakSet[Any]" = weakref.WeakSet()  # consumers
+        self.draining: "weakref.WeakSet[Any]" = weakref.WeakSet()  # consumers and subscriptions
 
     def connect(self) -> _native.Link:
         try:
@@ -256,7 +256,7 @@ class Session:
             await self.sleep(ROOM_SECONDS)
         return started
 
-    async def result(self, receipt: _native.Receipt) -> Any:
+    async def result(self, receipt: _native.Receipt) -> _native.Offset:
         receipt.claim()  # a failure is for this caller, not for a flush in another thread
         try:
             await self.wait(receipt, math.inf)
@@ -269,8 +269,8 @@ class Session:
         """`reason`: the exception that is on its way, which no other must hide."""
         _failures.carry_out(is_closing=True)
         has_failed = _failures.is_failure(sys.exception())
-        for consumer in list(self.draining) if reason is None and not has_failed else ():
-            await consumer._finish_drain()
+        for source in list(self.draining) if reason is None and not has_failed else ():
+            await source._finish_drain()
         self.is_closed = True
         if "link" not in vars(self):  # not used since a fork
             self.link = self.inherited

@@ -1,4 +1,5 @@
-"""Consumers, readers and subscriptions for asyncio. The blocking ones wrap them."""
+"""Consumers and readers for asyncio, and what they share with subscriptions. The blocking classes
+wrap them."""
 import asyncio
 import contextlib
 import functools
@@ -8,16 +9,16 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable
-from dataclasses import dataclass, field
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterable
+from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from . import _failures, _native, _run, _sigterm
+from . import _failures, _native, _run
 from ._errors import CLOSED, CORRUPT, NO_RESULT, TIMEOUT, USAGE, Error, UsageError, error_of, log
-from ._native import Message, Record
+from ._native import Message, Offset, Record
 from ._session import Job, Session, patience, sleep_in_worker, submit
 from ._timers import Outputs, outputs_of
-from ._values import EVENTS, WARNINGS, Data, Event, Headers, Seconds, seconds_of
+from ._values import EVENTS, WARNINGS, Event, Seconds, seconds_of
 
 T = TypeVar("T")
 S = TypeVar("S", bound="Source[Any]")
@@ -28,7 +29,6 @@ DRAIN_SECONDS = 0.005  # how often to look whether a drain has ended
 OWNER_SECONDS = 1  # a job that lasts longer awaits the task that closes its consumer
 VERDICT_SECONDS = 1  # how long an `except` clause has to settle a message itself
 EXIT_SECONDS = 5  # how long a program may take to end after `sys.exit` or Ctrl-C
-ANSWER_SECONDS = 600  # how long SIGTERM waits for the handler of a subscription
 PULL_SECONDS = 1  # closing must wait for an open pull
 
 
@@ -54,66 +54,16 @@ class Receipt(Pending):
     """The result of a publish or a commit in the background. Await it, or its `result`."""
     __slots__ = ()
 
-    async def result(self: Pending, timeout: Seconds | None = None) -> int:
+    async def result(self: Pending, timeout: Seconds | None = None) -> Offset:
         """Waits until it is on stable storage, and returns the offset (0 for a commit).
 
         If `timeout` passes first, raises TimeoutError; the publish or commit goes on."""
         if not await self._session.wait(self._receipt, seconds_of("timeout", timeout)):
             raise error_of(TIMEOUT, NO_RESULT)
-        offset: int = self._receipt.result()
-        return offset
+        return self._receipt.result()
 
-    def __await__(self) -> Generator[Any, None, int]:
+    def __await__(self) -> Generator[Any, None, Offset]:
         return self.result().__await__()
-
-
-@dataclass(slots=True)
-class Reply:
-    """The answer to a request."""
-    payload: bytes
-    headers: list[tuple[str, bytes]]
-
-    @property
-    def text(self) -> str:
-        return self.payload.decode()
-
-
-@dataclass(slots=True)
-class Delivered(Reply):
-    topic: str
-    key: bytes
-    _reply_to: bytes = field(repr=False)
-    _session: Session = field(repr=False)
-    _is_answered: bool = field(default=False, repr=False)
-
-    @property
-    def is_request(self) -> bool:
-        return bool(self._reply_to)
-
-
-class Delivery(Delivered):
-    """A message of a topic."""
-    __slots__ = ()
-
-    async def reply(self: Delivered, payload: Data, *, headers: Headers | None = None) -> None:
-        """Answers a request. A reply that comes too late is dropped."""
-        if not self._reply_to:
-            raise UsageError(USAGE, "this message is not a request")
-        session = self._session
-        arguments = session.link, self._reply_to, payload, headers
-        if not headers:
-            await session.start(None, lambda: _native.reply(*arguments))
-        while headers and not await session.call(_native.reply, *arguments):  # then it is slow
-            await session.sleep(RETRY_SECONDS)
-        self._is_answered = True
-
-    async def fail(self: Delivered, text: str) -> None:
-        """Answers a request with an error: ResponderFailedError, with this text."""
-        if not self._reply_to:
-            raise UsageError(USAGE, "this message is not a request")
-        link, text = self._session.link, text.encode(errors="replace").decode().replace("\0", " ")
-        await self._session.start(None, lambda: _native.reply_failure(link, self._reply_to, text))
-        self._is_answered = True
 
 
 class Source(Generic[T]):
@@ -223,7 +173,7 @@ class Source(Generic[T]):
         return self._step()
 
     async def _finish_drain(self) -> None:
-        """Only consumers drain."""
+        """Readers do not drain."""
 
     async def _close(self, reason: BaseException | None) -> None:
         try:
@@ -269,6 +219,11 @@ class Reader(Source[Record]):
     def offset(self) -> int:
         """Where a new reader would go on. That of a whole Kafka topic cannot."""
         return min(self._source.position()[0], self._end.overrun)
+
+    @property
+    def stream_id(self) -> bytes | None:
+        """The stream's ID, to save with an offset. None if the first read found damaged data."""
+        return self._source.stream_id()
 
     async def catch_up(self) -> list[Record]:
         """Reads until it has been at the stream's end once. Returns the newest record of each key,
@@ -366,7 +321,81 @@ def _see_off(dropped: "weakref.ref[_native.Source]", keeper: list[_native.Source
     _failures.carry_out_one(keeper.clear)
 
 
-class Consumer(Source[Message]):
+class JobSource(Source[T]):
+    """What consumers and subscriptions have in common: `run` makes jobs of their messages."""
+    _max_work = math.inf
+    _is_on_demand = False
+
+    def __init__(self, session: Session, source: _native.Source, name: str,
+                 timeout: Seconds | None, on_event: OnEvent | None) -> None:
+        super().__init__(session, source, name, timeout, on_event)
+        # The loops (by number) and jobs that have not ended, and the thread or task of each.
+        self._at_work: dict[int | _run.JobMessage, object] = {}
+        self._drain_ends = math.inf  # then the jobs are cut off
+
+    def drain(self) -> None:
+        raise NotImplementedError
+
+    def _take_job(self) -> _run.JobMessage | None:
+        """Returns a job that is there already."""
+        raise NotImplementedError
+
+    async def _receive_job(self, seconds: float) -> _run.JobMessage | None:
+        raise NotImplementedError
+
+    def _describe(self, job: Any) -> str:
+        """Names a job in the log."""
+        raise NotImplementedError
+
+    def _is_drain_over(self) -> bool:
+        """May closing stop waiting for the loops and jobs that are still at work?"""
+        return time.monotonic() >= self._drain_ends
+
+    def _begin(self) -> None:
+        """A loop or a call of `run` begins."""
+        super().__aiter__()
+
+    def _job_handler(self, handler: _run.Handler) -> _run.Handler:
+        """Turns the program's handler, which takes a message, into a handler that takes a job."""
+        return handler
+
+    def _fail(self, error: BaseException) -> None:
+        """This exception has ended a loop or a call of `run`."""
+
+    def _may_await_caller(self, owner: object) -> bool:
+        """Is this owner of the context still at the work in which it created the current task?"""
+        own = [key for key, taker in self._at_work.copy().items() if taker is owner]
+        if any(isinstance(key, int) and key > _failures.newest_loop.get() for key in own):
+            return False
+        return not _failures.is_gone(owner) and (bool(own) or self._source.has_job_of(owner))
+
+    async def _find_callers(self) -> list[object]:
+        """Returns the current thread or task, and those that wait for it. A job may close through
+        `gather` or `wait_for`, which make a task. It may also leave that task alone, and end."""
+        caller = _failures.current_taker()
+        owners = [it for owner in _failures.owners.get() if (it := owner()) not in (None, caller)]
+        end = time.monotonic() + OWNER_SECONDS
+        while (owners := list(filter(self._may_await_caller, owners))) and time.monotonic() < end:
+            await self._session.sleep(DRAIN_SECONDS)
+        return [caller, *owners]
+
+    async def _await_others(self, callers: list[object]) -> list[object]:
+        """Waits for all loops and jobs but those that wait for this call, and returns the threads
+        and tasks of those."""
+        own = []
+        suspicious_at = time.monotonic() + OWNER_SECONDS
+        while True:
+            for key, taker in self._at_work.copy().items():
+                if taker in callers or (time.monotonic() >= suspicious_at
+                                        and _failures.awaits_current_thread(taker)):
+                    own.append(taker)
+                    self._at_work.pop(key, None)
+            if self._is_drain_over() or all(map(_failures.is_gone, self._at_work.copy().values())):
+                return own
+            await self._session.sleep(DRAIN_SECONDS)
+
+
+class Consumer(JobSource[Message]):
     """A member of a group. If the program drops it, it leaves the group as with `drain`."""
 
     def __init__(self, session: Session, source: _native.Source, name: str, timeout: Seconds | None,
@@ -375,9 +404,6 @@ class Consumer(Source[Message]):
         self._max_work = max_work
         self._is_on_demand = is_on_demand
         self._has_failed = False  # nobody will settle what is in hand
-        # The loops (by number) and jobs that have not ended, and the thread or task of each.
-        self._at_work: dict[int | Message, object] = {}
-        self._drain_ends = math.inf  # then the jobs are cut off
         self._asks = 0  # grows when the program takes messages other than by a running loop
         self._pulled: list[Message] = []  # by a call that was interrupted
         self._pulling = threading.Lock()  # its worker may still wait
@@ -413,7 +439,7 @@ class Consumer(Source[Message]):
             self._source.set_failed(False)
 
     def _begin(self) -> None:
-        super().__aiter__()
+        super()._begin()
         self._go_on()
 
     def _ask(self) -> None:
@@ -448,39 +474,9 @@ class Consumer(Source[Message]):
         self._ask()
         return await super().receive(timeout)
 
-    def _may_await_caller(self, owner: object) -> bool:
-        """Is this owner of the context still at the work in which it created the current task?"""
-        own = [key for key, taker in self._at_work.copy().items() if taker is owner]
-        if any(isinstance(key, int) and key > _failures.newest_loop.get() for key in own):
-            return False
-        return not _failures.is_gone(owner) and (bool(own) or self._source.has_job_of(owner))
-
-    async def _find_callers(self) -> list[object]:
-        """Returns the current thread or task, and those that wait for it. A job may close through
-        `gather` or `wait_for`, which make a task. It may also leave that task alone, and end."""
-        caller = _failures.current_taker()
-        owners = [it for owner in _failures.owners.get() if (it := owner()) not in (None, caller)]
-        end = time.monotonic() + OWNER_SECONDS
-        while (owners := list(filter(self._may_await_caller, owners))) and time.monotonic() < end:
-            await self._session.sleep(DRAIN_SECONDS)
-        return [caller, *owners]
-
-    async def _await_others(self, callers: list[object]) -> list[object]:
-        """Waits for all loops and jobs but those that wait for this call, and returns the threads
-        and tasks of those."""
-        own = []
-        suspicious_at = time.monotonic() + OWNER_SECONDS
-        while True:
-            for key, taker in self._at_work.copy().items():
-                if taker in callers or (time.monotonic() >= suspicious_at
-                                        and _failures.awaits_current_thread(taker)):
-                    own.append(taker)
-                    self._at_work.pop(key, None)
-            has_ended = self._source.has_ended() and (not self._source.has_jobs()
-                                                      or time.monotonic() >= self._drain_ends)
-            if has_ended or all(map(_failures.is_gone, self._at_work.copy().values())):
-                return own
-            await self._session.sleep(DRAIN_SECONDS)
+    def _is_drain_over(self) -> bool:
+        return self._source.has_ended() and (not self._source.has_jobs()
+                                             or super()._is_drain_over())
 
     async def _finish_drain(self) -> None:
         """Other threads or tasks may still work on messages. librailgun gives up on them if it is
@@ -513,6 +509,11 @@ class Consumer(Source[Message]):
         """The name of the group, also if the server has chosen it."""
         return self._source.group()
 
+    @property
+    def stream_id(self) -> bytes | None:
+        """The stream's ID, to save with an offset. None for a whole Kafka topic."""
+        return self._source.stream_id()
+
     def drain(self) -> None:
         """Takes no more messages, and ends all loops. Those taken can still be acknowledged or
         committed, and `close` waits for that. Does not wait, so a signal handler may call it."""
@@ -534,8 +535,16 @@ class Consumer(Source[Message]):
         done, and the program has 5 s more to end."""
         await _run.run(self, handler, concurrency, timeout)
 
-    async def _pull_one(self, seconds: float) -> Message | None:
-        return next(iter(await self.pull(1, seconds)), None)
+    def _take_job(self) -> Message | None:
+        return self._take()
+
+    async def _receive_job(self, seconds: float) -> Message | None:
+        if self._is_on_demand:
+            return next(iter(await self.pull(1, seconds)), None)
+        return await self._receive(seconds)
+
+    def _describe(self, job: Message) -> str:
+        return f"offset {job.offset}" + (f" of partition {job.partition}" if job.partition else "")
 
     def _pull(self, count: int, wait_ms: int) -> None:
         with self._pulling:
@@ -598,68 +607,12 @@ class Consumer(Source[Message]):
                      outputs: Outputs | None = None) -> None:
         """Acknowledges the messages and publishes the outputs, by stream: both exactly once, or
         neither. Needs `transactional=True`. Never repeat it: after an error, go on, and the
-        messages come again unless it has happened. An output may be a `NewTimer` or a
-        `CancelTimer`."""
+        messages come again unless it has happened. An output may be a `NewTimer`, a
+        `CancelTimer` or an `Append`. If the key of an `Append` has changed, this raises
+        WrongOffsetError and the messages come again at once, which `run` counts as no failure."""
         await self._session.result(await self._commit(messages, outputs))
 
     async def commit_async(self, messages: Message | Iterable[Message],
                            outputs: Outputs | None = None) -> Receipt:
         """Like `commit`, in the background. Calls that are sent together may fail together."""
         return Receipt(self._session, await self._commit(messages, outputs))
-
-
-D = TypeVar("D", bound=Delivered)
-
-
-def deliveries(session: Session, source: _native.Source, kind: type[D]) -> Callable[[], D | None]:
-    def take() -> D | None:
-        if (parts := source.take()) is None:
-            return None
-        topic, payload, key, reply_to, headers = parts
-        return kind(payload, headers, topic, key, reply_to, session)
-    return take
-
-
-@dataclass(eq=False)
-class _Responder:
-    """What SIGTERM does to `Subscription.run`."""
-    subscription: "Subscription"
-    ends_at: float = math.inf
-
-    def drain(self) -> None:
-        self.ends_at = time.monotonic() + ANSWER_SECONDS
-        self.subscription._is_draining = True
-        self.subscription._source.drain(True)
-
-    def has_drained(self) -> bool:
-        return time.monotonic() >= self.ends_at
-
-
-class Subscription(Source[Delivery]):
-    """The messages of topics, at most once. If it is too slow, the server drops some."""
-
-    def __init__(self, session: Session, source: _native.Source, name: str,
-                 timeout: Seconds | None, on_event: OnEvent | None) -> None:
-        super().__init__(session, source, name, timeout, on_event)
-        self._take = deliveries(session, source, Delivery)
-
-    async def run(self,
-                  handler: Callable[[Delivery], Data | None | Awaitable[Data | None]]) -> None:
-        """Calls the handler for each message. What it returns, unless None, is the reply to a
-        request. If it raises an exception, logs it, fails the request with it, and goes on."""
-        async with _sigterm.Draining(_Responder(self), self._session):
-            async for message in self:
-                try:
-                    answer = await _run.finished(handler(message))
-                    if answer is not None and message.is_request:
-                        await Delivery.reply(message, answer)
-                except Exception as error:
-                    log.exception("railgun: %s: a message of %s has failed", self._name,
-                                  message.topic)
-                    if message.is_request and not message._is_answered:
-                        with contextlib.suppress(Error):  # the client may be closed
-                            await Delivery.fail(message, repr(error))
-                if self._is_draining:
-                    break
-            if self._is_draining:
-                await self.close()

@@ -1,4 +1,4 @@
-"""Timers as programs give and get them."""
+"""Timers as programs give and get them, and the outputs of commits, which may be timers."""
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass
@@ -7,7 +7,7 @@ from typing import Any, Literal, final
 
 from . import _native
 from ._errors import USAGE, UsageError
-from ._values import Data, Headers, NewRecord, Seconds, ms_of, records_of
+from ._values import Append, Data, Headers, NewRecord, Seconds, appended_of, ms_of, records_of
 
 EPOCH = datetime.fromtimestamp(0, UTC)
 MICROSECOND = timedelta(microseconds=1)
@@ -65,9 +65,10 @@ class CancelTimer:
     name: str
 
 
-Output = Data | NewRecord | NewTimer | CancelTimer
+Output = Data | NewRecord | NewTimer | CancelTimer | Append
 Outputs = Mapping[str, Output | Iterable[Output]]
 FOR_TABLE = frozenset((NewTimer, CancelTimer))
+SPECIAL = FOR_TABLE | {Append}
 
 
 def us_of(at: datetime) -> int:
@@ -115,15 +116,18 @@ def table_of(stream: str) -> str:
     return re.sub(r"(\._p\d{1,4})?$", r"._timers\g<0>", stream, count=1)
 
 
-def outputs_of(outputs: Mapping[str, Any]) -> tuple[tuple[str, Iterable[Any]], ...]:
+def outputs_of(outputs: Mapping[str, Any]) -> tuple["_native._Output", ...]:
     """The batches of a commit, by stream. Timers go to the tables of their streams."""
-    batches: list[tuple[str, Iterable[Any]]] = []
+    batches: list[_native._Output] = []
     for stream, given in outputs.items():
-        items: Iterable[Any] = (given,) if type(given) in FOR_TABLE else records_of(given)
-        if not FOR_TABLE.isdisjoint(map(type, items)):
-            timers = [parts_of(item) for item in items if type(item) in FOR_TABLE]
+        items: Iterable[Any] = (given,) if type(given) in SPECIAL else records_of(given)
+        if SPECIAL.isdisjoint(map(type, items)):
+            batches.append((stream, items, None))
+            continue
+        if timers := [parts_of(item) for item in items if type(item) in FOR_TABLE]:
             batches.append((table_of(stream),
-                            [(*record, record.priority, when) for record, when in timers]))
-            items = [item for item in items if type(item) not in FOR_TABLE]
-        batches.append((stream, items))
+                            [(*record, record.priority, when) for record, when in timers], None))
+        batches += [(stream, *appended_of(item)) for item in items if type(item) is Append]
+        if records := [item for item in items if type(item) not in SPECIAL]:
+            batches.append((stream, records, None))
     return tuple(batches)

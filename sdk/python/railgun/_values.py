@@ -1,9 +1,11 @@
 """The types of arguments and results, and how arguments become the numbers of railgun.h."""
 import math
+import operator
+import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from datetime import datetime, timedelta
-from typing import Any, Literal, NamedTuple, Self
+from typing import Any, Literal, NamedTuple, Self, final
 
 from ._errors import USAGE, UsageError
 
@@ -12,6 +14,7 @@ Headers = Mapping[str, Data] | Sequence[tuple[str | bytes, Data]]
 Seconds = float | timedelta
 # An offset, or a time. A negative number -n means the last n records.
 Start = Literal["first", "latest"] | int | datetime
+StreamId = bytes | str  # 16 bytes, or a UUID as adminctl and pushes write it
 Mode = Literal["shared", "exclusive", "relaxed", "keyed"]
 MODES = (None, "shared", "exclusive", "relaxed", "keyed")
 ALL_PARTITIONS = 0x100
@@ -62,6 +65,17 @@ class NewRecord(RecordItems):
 Records = Data | NewRecord | Iterable[Data | NewRecord]
 
 
+@final
+@dataclass(frozen=True)
+class Append:
+    """Among the outputs of a commit: records for one key, with the arguments of `Stream.append`.
+    A commit may have one Append, and no other records for that stream."""
+    key: str | bytes
+    records: Records
+    _: KW_ONLY
+    if_offset: int
+
+
 @dataclass(frozen=True)
 class StreamInfo:
     """Of a whole Kafka topic, it has sums, and the offsets are 0."""
@@ -90,6 +104,18 @@ class GroupInfo:
     owner: str  # the active member of an exclusive group
     epoch: int
     member_count: int
+
+
+@dataclass(frozen=True)
+class DeadLetter:
+    """A message that a group has given up."""
+    offset: int  # in the group's stream
+    reason: str  # "MAX_FAILED", "DISTANCE", "MAX_AGE" or "REJECTED"
+    failed: int
+    attempts: int
+    last_error: str  # the reason of the last nack
+    dlq_stream: str  # has the copy of the record; empty if that stream was deleted
+    dlq_offset: int  # of the copy; 0: not copied yet
 
 
 @dataclass(frozen=True)
@@ -166,6 +192,33 @@ def start_of(start: Start | None) -> dict[str, int | None]:
     return {"start.at": choice_of("start", start, (None, "first", "latest"))}
 
 
+def stream_id_of(stream_id: StreamId | None) -> bytes | None:
+    if stream_id is None:
+        return None
+    if isinstance(stream_id, str):
+        if re.fullmatch("[0-9a-fA-F]{32}", digits := stream_id.replace("-", "")):
+            return bytes.fromhex(digits)
+    elif len(found := bytes_of(stream_id)) == 16:
+        return found
+    raise UsageError(USAGE, f"stream_id is 16 bytes or a UUID, not {stream_id!r}")
+
+
+def bounds_of(offsets: int | range | None) -> dict[str, int]:
+    """The first and the last offset. For None it gives neither, which librailgun takes for all."""
+    if offsets is None:
+        return {}
+    run = offsets if isinstance(offsets, range) else range(offsets, offsets + 1)
+    if not run or run.step != 1 or run[-1] < 1:
+        raise UsageError(USAGE, "offsets begin at 1, and must not be empty, nor have a step")
+    return {"first": run[0], "last": run[-1]}
+
+
+def before_of(before: int | None) -> int | None:
+    if before == 0:  # librailgun would remove all records
+        raise UsageError(USAGE, "before is an offset, from 1")
+    return before
+
+
 def flags_of(all_partitions: bool, allow_data_loss: bool = False) -> dict[str, int]:
     return {"flags": ALL_PARTITIONS * bool(all_partitions) + 0x200 * bool(allow_data_loss)}
 
@@ -206,3 +259,21 @@ def records_of(records: Records) -> tuple[Data | NewRecord, ...]:
     if isinstance(records, Mapping):  # its keys would be taken for payloads
         raise TypeError("records must be str, bytes, NewRecord or a list of these, not a mapping")
     return tuple(records)
+
+
+def appended_of(append: Append) -> tuple[list[NewRecord], int]:
+    """The records of an append, each with the key, and the offset that the key must have."""
+    key = append.key
+    if not isinstance(key, str | bytes):
+        raise TypeError(f"key must be str or bytes, not {type(key)}")
+    records = [each if isinstance(each, NewRecord) else NewRecord(each)
+               for each in records_of(append.records)]
+    if not key or not records or not 0 <= operator.index(append.if_offset) < ZERO:
+        raise UsageError(USAGE, "an append needs a key, a record, and an if_offset of 0 or more")
+    if any(each.key and bytes_of(each.key) != bytes_of(key) for each in records):
+        raise UsageError(USAGE, "each record of an append must have the append's key, or none")
+    return [each._replace(key=key) for each in records], operator.index(append.if_offset)
+
+
+def bytes_of(data: Data) -> bytes:
+    return data.encode() if isinstance(data, str) else bytes(memoryview(data))

@@ -18,16 +18,18 @@ from datetime import datetime
 from typing import Literal
 
 from . import _failures, _native
-from ._errors import USAGE, Error, ResponderFailedError, UsageError, WrongOffsetError
-from ._native import Record
+from ._errors import USAGE, Error, ResponderFailedError, UsageError
+from ._native import Offset, Record
 from ._opening import opening, with_first
 from ._session import AsyncSession, Session, take_losses
-from ._sources import Consumer, Delivery, OnEvent, Reader, Receipt, Reply, Subscription
+from ._sources import Consumer, OnEvent, Reader, Receipt
 from ._timers import Cancelled, NewTimer, Timer, parts_of, timer_of
-from ._values import (ALL_PARTITIONS, MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records,
-                      Seconds, Start, StreamInfo, Texts, check_not_empty, choice_of, flags_of,
-                      given, labels_of, limit_of, ms_of, priorities_of, records_of, seconds_of,
-                      start_of, switch_of, timeout_of)
+from ._topics import Delivery, Reply, Subscription
+from ._values import (ALL_PARTITIONS, MODES, Append, Data, DeadLetter, GroupInfo, Headers, Mode,
+                      NewRecord, Records, Seconds, Start, StreamId, StreamInfo, Texts, appended_of,
+                      before_of, bounds_of, check_not_empty, choice_of, flags_of, given, labels_of,
+                      limit_of, ms_of, priorities_of, records_of, seconds_of, start_of,
+                      stream_id_of, switch_of, timeout_of)
 
 __all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
            "connect"]
@@ -51,10 +53,11 @@ class Stream:
                       headers: Headers | None = None, expect_offset: int | None = None,
                       expect_last_id: Data | None = None, fence: Data | None = None,
                       event_ms: int | None = None, is_null: bool = False,
-                      ttl_ms: int | None = None, replaces: bool = False, priority: int = 0) -> int:
+                      ttl_ms: int | None = None, replaces: bool = False,
+                      priority: int = 0) -> Offset:
         """Returns the record's offset when it is on stable storage.
 
-        A known `id` is not stored again, and gives the first offset.
+        A known `id` is not stored again, and gives the first offset, with `is_duplicate`.
         Raises WrongOffsetError unless the record gets the offset `expect_offset`, or follows the
         one with the ID `expect_last_id`. `fence` must be that of the stream, if it has one.
         `event_ms`, `is_null`, `ttl_ms`, `replaces` and `priority` are as in `NewRecord`."""
@@ -65,9 +68,8 @@ class Stream:
             return await self.publish_batch(record, fence=fence, expect_offset=expect_offset,
                                             expect_last_id=expect_last_id)
         session = self._session
-        offset: int = await session.result(await session.start(
+        return await session.result(await session.start(
             self.name, lambda: _native.publish(session.link, self.name, payload, key, id, headers)))
-        return offset
 
     async def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
                             headers: Headers | None = None, event_ms: int | None = None,
@@ -93,9 +95,10 @@ class Stream:
         return Receipt(session, receipt)
 
     async def publish_batch(self, records: Records, *, expect_offset: int | None = None,
-                            expect_last_id: Data | None = None, fence: Data | None = None) -> int:
+                            expect_last_id: Data | None = None,
+                            fence: Data | None = None) -> Offset:
         """Like `publish`, but stores all records, one after the other, or none. Returns the offset
-        of the first. At most 65,536 records and 4 MiB."""
+        of the first; `is_duplicate` if the stream had all IDs. At most 65,536 records and 4 MiB."""
         session, batch = self._session, records_of(records)
         if not batch or expect_offset is not None and expect_last_id is not None:
             raise UsageError(USAGE, "give at least one record, and at most one expectation")
@@ -104,9 +107,25 @@ class Stream:
             expect = {"what": what, "next_offset": expect_offset}
             return await session.call(_native.publish_expecting, session.link, self.name, batch,
                                       expect, expect_last_id, fence)
-        offset: int = await session.result(await session.start(
+        return await session.result(await session.start(
             self.name, lambda: _native.publish_batch(session.link, self.name, batch)))
-        return offset
+
+    async def append(self, key: str | bytes, records: Records, *, if_offset: int) -> Offset:
+        """Stores the records under one key, all or none, if the key's newest record has the offset
+        `if_offset`; with 0, if the key has no record. Otherwise raises WrongOffsetError.
+
+        Returns the offset of the last record, which is the `if_offset` of the next append.
+        In a commit, use `Append`."""
+        session = self._session
+        return await session.call(_native.append, session.link, self.name, key,
+                                  *appended_of(Append(key, records, if_offset=if_offset)))
+
+    async def history(self, key: str | bytes, last: int | None = None) -> list[Record]:
+        """Returns the records of a key, newest first: all, or at most `last`. Tombstones count."""
+        if last is not None and not 0 < operator.index(last) < 2**64:
+            raise UsageError(USAGE, "last is at least 1; for all records, use None")
+        session = self._session
+        return await session.call(_native.history, session.link, self.name, key, int(last or 0))
 
     async def schedule(self, payload: Data, *, name: str | None = None,
                        after: Seconds | None = None, at: datetime | None = None,
@@ -174,7 +193,7 @@ class Stream:
 
     async def put(self, key: str | bytes, value: Data, *, if_offset: int | None = None,
                   ttl: Seconds | None = None, id: Data | None = None,
-                  headers: Headers | None = None) -> int:
+                  headers: Headers | None = None) -> Offset:
         """Sets the value of a key, and returns its offset when it is on stable storage.
 
         `if_offset`: raises WrongOffsetError unless the key's newest record has this offset; with
@@ -182,11 +201,11 @@ class Stream:
         `ttl`: in a table, the value expires, and displaces the key's history at once. 0: never."""
         return await self._put(NewRecord(value, key, id, headers), if_offset, ttl)
 
-    async def delete_key(self, key: str | bytes, *, if_offset: int | None = None) -> int:
+    async def delete_key(self, key: str | bytes, *, if_offset: int | None = None) -> Offset:
         """Like `put`, but publishes a tombstone: a record with `is_null`."""
         return await self._put(NewRecord(b"", key, is_null=True), if_offset, None)
 
-    async def _put(self, record: NewRecord, if_offset: int | None, ttl: Seconds | None) -> int:
+    async def _put(self, record: NewRecord, if_offset: int | None, ttl: Seconds | None) -> Offset:
         session = self._session
         options = {"if_offset": limit_of(if_offset), "ttl_ms": limit_of(ms_of("ttl", ttl))}
         if record.key and if_offset is None and ttl is None and not record.is_null:
@@ -196,12 +215,7 @@ class Stream:
             except Error as error:
                 if error.name != "OVERLOADED":
                     raise
-        try:
-            return await session.call(_native.put, session.link, self.name, (record,), options)
-        except WrongOffsetError as error:
-            error.key_offset, error.next_offset = error.next_offset, 0
-            error.remedy = "get the key, then decide again"
-            raise
+        return await session.call(_native.put, session.link, self.name, (record,), options)
 
     async def keys(self, filter: str | None = None) -> list[bytes]:
         """Returns the keys that have a value. `filter` is as in `read`."""
@@ -228,29 +242,37 @@ class Stream:
 
         Give one of `offsets`, `key` and `filter`. With the last two, the records from the offset
         `before` on stay, and the newest `keep` matches."""
-        what: dict[str, object] = {"filter": filter, "before": before, "keep": keep}
-        if offsets is not None:
-            run = offsets if isinstance(offsets, range) else range(offsets, offsets + 1)
-            if not run or run.step != 1:
-                raise UsageError(USAGE, "offsets must not be empty, nor have a step")
-            what |= {"first": run[0], "last": run[-1]}
-        if before == 0:
-            raise UsageError(USAGE, "before is an offset, from 1")
+        what = {"filter": filter, "before": before_of(before), "keep": keep, **bounds_of(offsets)}
         return await self._session.call(_native.remove, self._session.link, self.name, key, what)
+
+    async def purge(self, *, before: int | None = None, keep: int | None = None,
+                    forget_ids: bool = False, all_partitions: bool = False) -> int:
+        """Removes the oldest records for good, and returns their number: those before the offset
+        `before`, or all but the newest `keep`, or else all. Groups skip them.
+
+        `forget_ids`: deduplication forgets the message IDs, too.
+        A whole Kafka topic needs `all_partitions`."""
+        if before is not None and keep is not None:
+            raise UsageError(USAGE, "give before or keep, not both")
+        what = {"before": before_of(before), "keep": keep, "forget_ids": forget_ids,
+                **flags_of(all_partitions)}
+        return await self._session.call(_native.purge, self._session.link, self.name, None, what)
 
     @opening
     async def read(self, start: Start = "first", *, follow: bool = False, filter: str | None = None,
                    key: str | bytes | None = None, last_per_key: bool = False,
-                   timeout: Seconds | None = None) -> Reader:
+                   timeout: Seconds | None = None, stream_id: StreamId | None = None) -> Reader:
         """Reads up to the present end of the stream; with `follow`, also what comes later.
 
-        `start`: "first", "latest", an offset, a datetime, or -n for the last n records.
+        `start`: "first", "latest", an offset, a datetime, or -n for the last n matching records.
+        `stream_id`: the ID that you have saved with that offset. Raises STREAM_CHANGED if the
+        stream was restored or replaced since, so that its offsets mean other records.
         `filter`: matchers for keys, such as "eu.*.paid,us.#".
         `timeout`: a loop ends when nothing has come for so long."""
         check_not_empty("key", key)
         session = self._session
         source = await session.call(_native.open_reader, session.link, session, self.name, filter,
-                                    key, last_per_key, start_of(start))
+                                    key, last_per_key, start_of(start), stream_id_of(stream_id))
         return Reader(session, source, self.name, timeout, follow, last_per_key)
 
     @opening
@@ -259,7 +281,8 @@ class Stream:
                       transactional: bool = False, timeout: Seconds | None = None,
                       prefetch: int | None = None, prefetch_bytes: int | None = None,
                       priority: int = 0, on_demand: bool = False, name: str | None = None,
-                      max_work: Seconds | None = None, on_event: OnEvent | None = None) -> Consumer:
+                      max_work: Seconds | None = None, on_event: OnEvent | None = None,
+                      stream_id: StreamId | None = None) -> Consumer:
         """Joins a group, which is created if need be. Without a name, it lives only in memory.
 
         `mode`: members of a "shared" group divide the messages; those of a "keyed" one too, but
@@ -267,6 +290,9 @@ class Stream:
         gets all, and an ack includes earlier messages, unless the mode is "relaxed".
         If `mode` or `filter` is given, an existing group must have the same.
         `start`: where a new group begins, as in `read`.
+        `stream_id`: as in `read`. If `start` is an offset, an existing group then moves back to
+        that offset, and also forward if it has no other members. Raises OUT_OF_RANGE if the
+        stream has lost the records from that offset on.
         `timeout`: a loop ends when nothing has come for so long.
         `prefetch`: messages held ahead, which no other member gets. Default: a second of work;
         with priorities or a rate, only the one that the program asks for.
@@ -284,7 +310,8 @@ class Stream:
         flags = bool(transactional) + 2 * bool(on_demand)
         try:
             source = await session.call(_native.open_consumer, session.link, session, self.name,
-                                        group, filter, flags, work_ms, options)
+                                        group, filter, flags, work_ms, options,
+                                        stream_id_of(stream_id))
         except Error as error:
             if error.name == "DIFFERS":
                 error.cause = f"the group {group} of {self.name} has another mode or filter"
@@ -331,14 +358,53 @@ class Stream:
         return GroupInfo(**await session.call(_native.group_info, session.link, self.name, group))
 
     async def seek_group(self, group: str, to: Start, *, all_partitions: bool = False,
-                         allow_data_loss: bool = False) -> None:
+                         allow_data_loss: bool = False, stream_id: StreamId | None = None) -> None:
         """All before `to` counts as acknowledged, and all else is delivered (again).
 
         A whole Kafka topic needs `all_partitions`. A queue that would drop records that nobody has
-        processed needs `allow_data_loss`."""
+        processed needs `allow_data_loss`. `stream_id` is as in `read`."""
         session = self._session
         await session.call(_native.seek_group, session.link, self.name, group,
-                           {**start_of(to), **flags_of(all_partitions, allow_data_loss)})
+                           {**start_of(to), **flags_of(all_partitions, allow_data_loss)},
+                           stream_id_of(stream_id))
+
+    async def pause_group(self, group: str) -> bool:
+        """Stops deliveries, but not acks. Returns False if the group was paused already."""
+        return await self._session.call(_native.pause_group, self._session.link, self.name, group)
+
+    async def resume_group(self, group: str) -> bool:
+        """Ends a pause, also that of the breaker. Returns False if the group was not paused."""
+        return await self._session.call(_native.resume_group, self._session.link, self.name, group)
+
+    async def release_group(self, group: str, offsets: int | range | None = None) -> int:
+        """Delivers messages that are in flight or delayed again at once, without a failure: all,
+        or those with these offsets. Returns their number."""
+        return await self._session.call(_native.release_group, self._session.link, self.name, group,
+                                        bounds_of(offsets))
+
+    async def dead_letters(self, group: str, limit: int | None = None) -> list[DeadLetter]:
+        """Returns the group's dead letters by offset: all, or at most `limit`."""
+        session, has_more = self._session, True
+        found: list[DeadLetter] = []
+        if limit is not None and limit < 0:
+            raise UsageError(USAGE, "limit is 0 or more")
+        while has_more and (limit is None or len(found) < limit):
+            page, has_more = await session.call(_native.list_dead_letters, session.link, self.name,
+                                                group, found[-1].offset if found else 0)
+            found += [DeadLetter(**letter) for letter in page]
+        return found[:limit]
+
+    async def replay_dead_letters(self, group: str, offsets: int | range | None = None) -> int:
+        """Delivers dead letters to the group again: all, or those with these offsets. Returns their
+        number. Their failures are counted from 0 again."""
+        return await self._session.call(_native.replay_dead_letters, self._session.link, self.name,
+                                        group, bounds_of(offsets))
+
+    async def drop_dead_letters(self, group: str, offsets: int | range | None = None) -> int:
+        """Forgets dead letters, chosen as in `replay_dead_letters`, and returns their number. Their
+        copies stay in the dead-letter stream."""
+        return await self._session.call(_native.drop_dead_letters, self._session.link, self.name,
+                                        group, bounds_of(offsets))
 
     async def set_floor(self, group: str, floor: int, *, note: str | None = None) -> None:
         """Keeps a reader's position in a group: all up to `floor` counts as acknowledged. Creates
@@ -536,7 +602,8 @@ async def _connect(kind: type[Session], server: str | None = None, *, name: str 
     """Connects to `server`; without one to $RAILGUN_SERVER, else to this machine.
 
     `server`: "host:port,host:port", a connection string ("railgun://...") for TLS and a token, or
-    "file:PATH" of a file that has one. `name`: of the program, for people.
+    "file:PATH" of a file that has one. The hosts are tried in a random order, unless `server` ends
+    with the option "?order=listed". `name`: of the program, for people.
     `timeout`: how long a call may take, also while a node is replaced.
     `repeat_with_ids`: repeat publishes with IDs after a lost answer, in streams with `dedup`."""
     program = os.path.basename(sys.argv[0] if sys.argv else "").encode(errors="replace")[:200]

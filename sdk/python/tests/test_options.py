@@ -53,7 +53,14 @@ SUBSCRIBE: Options = {"group": "other", "exchange": "options", "max_messages": 7
 # These act in the library. test_run.py and test_blocking.py cover them.
 LOCAL = {"timeout", "max_work", "on_event"}
 # Conditions and permissions, which the tests of their refusals cover.
-CONDITIONS = {"expect_offset", "expect_last_id", "fence", "allow_data_loss", "all_partitions"}
+CONDITIONS = {"expect_offset", "expect_last_id", "fence", "allow_data_loss", "all_partitions",
+              "stream_id"}
+# test_events.py, test_control.py and test_services.py try each of these options.
+TRIED: dict[Callable[..., object], set[str]] = {
+    Stream.append: set(), Stream.history: {"last"}, Stream.seek_group: set(),
+    Stream.purge: {"before", "keep", "forget_ids"}, Stream.release_group: {"offsets"},
+    Stream.dead_letters: {"limit"}, Stream.replay_dead_letters: {"offsets"},
+    Stream.drop_dead_letters: {"offsets"}, railgun.Subscription.run: {"concurrency", "timeout"}}
 
 
 def options_of(call: Callable[..., object]) -> set[str]:
@@ -66,15 +73,17 @@ def test_the_tables_have_all_options() -> None:
                         (Stream.publish, RECORD), (Stream.publish_async, RECORD),
                         (NewRecord, RECORD), (Stream.schedule, TIMER), (NewTimer, TIMER)):
         assert options_of(call) - CONDITIONS == set(table) - CONDITIONS  # type: ignore[arg-type]
-    assert options_of(Stream.consume) - LOCAL == set(CONSUME)
+    assert options_of(Stream.consume) - LOCAL - CONDITIONS == set(CONSUME)
     assert options_of(Client.subscribe) - LOCAL == set(SUBSCRIBE)
+    for tried, options in TRIED.items():
+        assert options_of(tried) - CONDITIONS == options
 
 
 def test_no_call_takes_an_unknown_option() -> None:
     kinds = Client, Stream, railgun.Consumer, railgun.Reader, railgun.Subscription
     calls = [call for kind in kinds for name, call in inspect.getmembers(kind, inspect.isfunction)
              if name[0] != "_"]
-    for call in *calls, NewRecord, NewTimer, railgun.connect:
+    for call in *calls, NewRecord, NewTimer, railgun.Append, railgun.connect, railgun.push.verify:
         with pytest.raises(TypeError):
             inspect.signature(call).bind_partial(unknown=1)
 
@@ -119,7 +128,8 @@ def test_each_field_of_a_record_is_stored(node: Node, client: Client) -> None:
         publish(table, {"key": "deleted", "is_null": True})
         lines = node.adminctl("stream", "export", table.name).splitlines()
         plain, full, null = (json.loads(line) for line in lines if '"offset"' in line)
-        assert set(full) - set(plain) == set(RECORD) - {"key", "is_null"}
+        differing = {name for name in full if full[name] != plain[name]} - {"offset", "ts_us"}
+        assert differing == set(RECORD) - {"is_null"}
         assert full["key"] == "k" and null["is_null"]
 
 
