@@ -160,6 +160,15 @@ test("a reply does not wait until all handlers that block the event loop have en
   assert.deepEqual(replies.map(({ text }) => text), ["done", "done"]);
 });
 
+test("a deleted exchange takes no more requests", async (t) => {
+  const client = await clientFor(t, node.address);
+  const ask = () => client.request("any", "", { exchange: "short", ...LONG });
+  await client.ensureExchange("short");
+  await assert.rejects(ask(), { codeName: "NO_RESPONDERS" });
+  await client.deleteExchange("short");
+  await assert.rejects(ask(), { codeName: "NOT_FOUND" });
+});
+
 test("clients spread over the given hosts, unless they ask for the listed order", async (t) => {
   const hosts = [(await proxyTo(t, node.port)).address, node.address];
   /** @param {string} server */
