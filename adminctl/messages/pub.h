@@ -12,6 +12,7 @@
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/records/lines.h"
+#include "adminctl/records/record_json.h"
 #include "adminctl/base/progress.h"
 
 enum { PUB_BATCH_LINES = 8192, PUB_BATCH_BYTES = 1 << 20 };
@@ -106,7 +107,7 @@ struct pub_batch {
     size_t starts[PUB_BATCH_LINES + 1];
     /* The first line after the batch is no record, and this is why. NULL: no such line. */
     const char *problem;
-    char problem_text[200];
+    char problem_text[RECORD_JSON_PROBLEM_SIZE];
     size_t dropped;        /* lines that were read after that one */
     bool joins_partitions; /* the user was told */
 };

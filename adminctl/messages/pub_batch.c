@@ -101,19 +101,6 @@ static struct span batch_part(const struct pub_batch *self, size_t part)
     return span_make(self->text.data + start, self->ends[part] - start);
 }
 
-/* A field that cannot be stored makes its line no record. A stream that is no topic takes the
- * records of all partitions. */
-static void on_unknown(void *ud, struct span field, bool is_of_header)
-{
-    struct pub_batch *batch = ud;
-    if (batch->problem == NULL && (is_of_header || !span_is(field, "partition"))) {
-        batch->problem = str_format(batch->problem_text, sizeof(batch->problem_text),
-                                    "the unknown field '%s'%s would be lost. To store each line as "
-                                    "a payload: --format raw",
-                                    STR_ESCAPE(48, field), is_of_header ? " of a header" : "");
-    }
-}
-
 /* Without a key, it must be the same in each run: only there is its ID known. */
 static uint32_t partition_of(const struct pub *pub, struct rg_bytes key)
 {
@@ -128,9 +115,8 @@ static void batch_read_json(struct pub_batch *self, const struct pub *pub)
     self->problem = NULL;
     for (size_t i = 0; i < self->count; i++) {
         struct span line = batch_part(self, 2 * i);
-        const char *problem = record_json_read(self->text.data + (line.data - self->text.data),
-                                               line.size, &room, &record, on_unknown, self);
-        self->problem = problem != NULL ? problem : self->problem; /* on_unknown may set it */
+        self->problem = record_json_read_strictly(self->text.data + (line.data - self->text.data),
+                                                  line.size, &room, &record, self->problem_text);
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;

@@ -380,7 +380,10 @@ int rg_append(struct rg_client *client, const char *stream, struct rg_bytes key,
               const struct rg_message *messages, size_t count, struct rg_appended *ret_appended)
 {
     int result = messages_check(client, stream, messages, count, "rg_append");
-    result = result == 0 ? client_check_blocking(client, "rg_append") : result;
+    if (result != 0) {
+        return result;
+    }
+    result = client_check_blocking(client, "rg_append");
     if (result != 0) {
         return result;
     }

@@ -159,7 +159,9 @@ int rg_subscription_next(struct rg_subscription *subscription, uint32_t timeout_
             return 0;
         }
         INVARIANT(result == 0); /* cannot fail: the message was checked when it arrived */
-        until_us = until_us != 0 ? until_us : client_now_us() + (uint64_t) timeout_ms * 1000;
+        if (until_us == 0) {
+            until_us = client_now_us() + (uint64_t) timeout_ms * 1000;
+        }
         client_lock(subscription->client);
         result = subscription_open_next(subscription, until_us);
         client_unlock(subscription->client);

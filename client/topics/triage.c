@@ -53,8 +53,8 @@ static bool has_queued(struct rg_subscription *subscription)
     return has;
 }
 
-bool triage_admits_request(struct rg_subscription *subscription, const struct es_message *message,
-                           bool has_more)
+static bool is_in_time(struct rg_subscription *subscription, const struct es_message *message,
+                       bool has_more)
 {
     struct triage *self = &subscription->triage;
     uint64_t now_us = client_now_us();
@@ -76,6 +76,18 @@ bool triage_admits_request(struct rg_subscription *subscription, const struct es
         probe_begin(subscription, message->reply_to, now_us, limit.left_us);
     }
     return true;
+}
+
+bool triage_admits_request(struct rg_subscription *subscription, const struct es_message *message,
+                           bool has_more)
+{
+    if (is_in_time(subscription, message, has_more)) {
+        return true;
+    }
+    if (subscription->options.credit_messages != 0) {  /* the program cannot count this message */
+        (void) rg_subscription_grant(subscription, 1); /* fails only if it is closed */
+    }
+    return false;
 }
 
 void triage_note_reply(struct rg_client *client, struct span reply_to)

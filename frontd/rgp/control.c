@@ -155,7 +155,8 @@ int handle_set_floor(struct session *self, const struct frame_view *view,
     if (frame_check_name(self, view, "group", group) != 0) {
         return FRAME_ANSWERED;
     }
-    int result = session_find_stream(self, view, span_of_field(control->stream), (struct span){0},
+    int result = session_find_stream(self, view, span_of_field(control->stream),
+                                     span_make(control->stream_id.data, control->stream_id.len),
                                      ERR_NOT_FOUND, &stream);
     if (result != 0) {
         return result;

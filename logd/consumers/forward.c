@@ -133,7 +133,9 @@ static void on_stored(void *ud, int error, const uint64_t *offsets, uint32_t cou
     const struct stream *stream = self->here;
     LOCAL_BUF(meta);
     struct slice body = {0};
-    error = error == 0 && is_refused(self) ? ERR_WRONG_OFFSET : error;
+    if (error == 0 && is_refused(self)) {
+        error = ERR_WRONG_OFFSET;
+    }
     if (error == 0 && self->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) {
         VIEW_WRITE(&meta, forward_ok,
                    WITH(received, received_index(&stream->received, &self->sender)),

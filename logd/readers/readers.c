@@ -239,7 +239,8 @@ static int find_last_matches(struct reader *reader, uint64_t *ret_corrupt_last)
     } else if (error == ERR_CORRUPT) {
         reader->offset = damaged.first;
         *ret_corrupt_last = damaged.last;
-    } else if (error == ERR_INCOMPLETE) {
+    } else if (error == ERR_INCOMPLETE) { /* go on in the next turn */
+        stream->has_fresh = true;
         logd_mark_dirty(stream->logd, stream);
     }
     reader->waits_for_keys = error == ERR_INCOMPLETE || error == ERR_OVERLOADED;

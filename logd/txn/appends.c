@@ -126,6 +126,12 @@ static struct hosted *group_of(struct groups *groups, const struct outbox_output
     return hosted != NULL && append->last < group_cursor(hosted->group) ? hosted : NULL;
 }
 
+static int prepare_group(struct groups *groups, struct hosted *hosted, struct view_list inputs)
+{
+    int error = drop_dead_inputs(hosted->group, inputs);
+    return error != 0 ? error : groups_before_txn(groups, hosted);
+}
+
 static int propose_rest(struct groups *groups, const struct outbox_target *target,
                         const struct outbox_output *append, uint64_t *ret_index)
 {
@@ -134,8 +140,7 @@ static int propose_rest(struct groups *groups, const struct outbox_target *targe
     bool has_outputs = entry_txn_view(rest).outputs.count != 0;
     struct hosted *hosted = group_of(groups, append);
     LOCAL_BUF(entry);
-    int error = hosted != NULL ? drop_dead_inputs(hosted->group, inputs.acked) : 0;
-    error = error == 0 && hosted != NULL ? groups_before_txn(groups, hosted) : error;
+    int error = hosted != NULL ? prepare_group(groups, hosted, inputs.acked) : 0;
     if (error != 0) {
         return error;
     }

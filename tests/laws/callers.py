@@ -18,7 +18,6 @@ from .verdict import Refused
 Fields = dict[str, Any]
 LIBRARIES = "c", "python", "asyncio", "node"
 OF_DASHBOARD = "purge", "seek", "delete_group"
-LACKING = {"python": ["purge"], "asyncio": ["purge"], "node": ["purge", "seek"]}  # no such call
 SETTINGS = {"dedup": "dedup.mode", "dlq_stream": "dlq.stream", "dlq_max_failed": "dlq.max_failed"}
 NOT_SETTINGS = "stream", "group", "version"
 
@@ -166,9 +165,6 @@ class Dashboard(Http):
 class Library(Caller):
     def __init__(self, name: str, driver: sdk_drivers.Driver) -> None:
         self.name, self.driver = name, driver
-
-    def offers(self, op: str) -> bool:
-        return op not in LACKING.get(self.name, [])
 
     def call(self, op: str, fields: Fields) -> list[str]:
         try:

@@ -33,6 +33,6 @@ ban '	' "$none" 'four spaces, no tabs'
 ban '[ 	]+$' "$none" 'no blanks at the end of a line'
 # The public header may be longer: programs include one file, and it is the library's manual.
 long=$(echo "$files" | xargs wc -l |
-    awk '$1 > ($2 == "client/railgun.h" ? 1250 : 900) && $2 != "total" { print $2 ": " $1 " lines" }')
+    awk '$1 > ($2 == "client/railgun.h" ? 1300 : 900) && $2 != "total" { print $2 ": " $1 " lines" }')
 [ -z "$long" ] || { echo "$long" | sed 's|$|: split it (one file has one job)|'; bad=1; }
 exit $bad

@@ -131,6 +131,9 @@ class Driver:
     async def delete_stream(self, line: Line) -> None:
         await done(self.stream(line).delete())
 
+    async def purge(self, line: Line) -> None:
+        await done(self.stream(line).purge(keep=line["keep"]))
+
     async def seek(self, line: Line) -> None:
         await done(self.stream(line).seek_group(line["group"], start_of(line["start"])))
 

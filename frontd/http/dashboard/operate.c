@@ -320,6 +320,7 @@ static void post_floor(struct web_call *call)
     } else if (web_param_number(call, "offset", INT64_MAX, &floor)) {
         VIEW_WRITE(&body, group_control, WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR),
                    WITH(floor, floor), .has_note = note != NULL, .note = span_or_empty(note));
+        put_stream_id(&body, GROUP_CONTROL__STREAM_ID, call);
         ask_group(call, BODY(GROUP_CONTROL), &body);
     }
 }
@@ -409,7 +410,7 @@ static const struct web_route routes[] = {
     {"POST", GROUP "/pause", post_pause, NULL, 0},
     {"POST", GROUP "/resume", post_resume, "accept_loss", 0},
     {"POST", GROUP "/seek", post_seek, "to stream_id allow_data_loss all_partitions dry_run", 0},
-    {"POST", GROUP "/floor", post_floor, "offset note", 0},
+    {"POST", GROUP "/floor", post_floor, "offset note stream_id", 0},
     {"GET", GROUP "/dead-letters", get_dead_letters, "after limit", 0},
     {"POST", GROUP "/dead-letters/replay", post_replay, "offsets", 0},
     {"POST", GROUP "/dead-letters/drop", post_drop, "offsets", 0},

@@ -6,7 +6,6 @@
 
 #include "client/base/event_loop.h"
 #include "client/consume/wakeup.h"
-#include "client/topics/subscription.h"
 #include "common/base/minmax.h"
 
 enum {
@@ -373,29 +372,13 @@ struct rg_consumer *source_consumer_if_open(const struct source_object *self)
     return is_open ? self->source->consumer : NULL;
 }
 
-/* Count what librailgun has dropped as used. Late requests use up credit, but are never taken. */
-static void credit_recount(struct source *self)
+static void credit_renew(struct source *self, size_t size)
 {
-    struct rg_subscription *subscription = self->subscription;
-    client_lock(subscription->client);
-    self->credit = min_u64(self->credit, subscription->credit_left + subscription->queued_messages);
-    client_unlock(subscription->client);
-}
-
-/* `taken` is NULL if no message was there. */
-static void credit_renew(struct source *self, const struct rg_es_delivery *taken)
-{
-    if (taken != NULL) {
-        size_t faded = self->recent_size - self->recent_size / CREDIT_MAX;
-        self->recent_size = max_u64(taken->raw.size, faded);
-        self->credit -= self->credit != 0;
-    }
-    if (taken == NULL || taken->reply_to.size != 0) {
-        credit_recount(self);
-    }
+    size_t faded = self->recent_size - self->recent_size / CREDIT_MAX;
+    self->recent_size = max_u64(size, faded);
+    self->credit -= self->credit != 0;
     size_t wanted = CREDIT_BYTES / (self->recent_size + 1);
     wanted = wanted < CREDIT_MIN ? CREDIT_MIN : wanted > CREDIT_MAX ? CREDIT_MAX : wanted;
-    wanted = self->recent_size == 0 ? CREDIT_MIN : wanted; /* no size is known yet */
     wanted = self->is_member ? CREDIT_OF_MEMBER : wanted;
     if (self->credit <= wanted / 2 || self->credit + CREDIT_STEP <= wanted) {
         /* fails only if the subscription is closed */
@@ -416,8 +399,8 @@ static PyObject *source_next(struct source_object *self)
                  : source->reader != NULL
                      ? rg_reader_next(source->reader, 0, &record)
                      : rg_subscription_next(source->subscription, 0, &delivery);
-    if (source->has_credit && (result == 0 || result == RG_ERR_AGAIN)) {
-        credit_renew(source, result == 0 ? &delivery : NULL);
+    if (source->has_credit && result == 0) {
+        credit_renew(source, delivery.raw.size);
     }
     if (result < 0) {
         return result == RG_ERR_AGAIN ? Py_NewRef(Py_None) : fail(result);

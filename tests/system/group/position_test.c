@@ -129,6 +129,9 @@ TEST_WITHIN(the_last_records_are_counted_among_those_that_match, 120)
                 "is 49907 '$A read in --key odd.7 --last-per-key --from -2' && "
                 "is '49808 49908' '$A consume in -g new --filter even.8 --from -2 -n 2' && "
                 "$A group seek in new --to -3 --yes new && "
-                "is 49708 '$A consume in -g new -n 1'",
+                "is 49708 '$A consume in -g new -n 1' && "
+                /* records without a summary, which take the search several turns */
+                "head -c 40000000 /dev/zero | tr '\\0' x | fold -w 100000 | $A pub in --key big && "
+                "is '50399 50400' '$A read in --key big --from -2 -f %o\\\\n --timeout 2s'",
                 OK);
 }

@@ -100,3 +100,19 @@ TEST(clients_spread_over_their_addresses_unless_they_ask_for_the_listed_order)
         ck_assert(form == 0 ? at_first > 0 && at_first < CLIENTS : at_first == CLIENTS);
     }
 }
+
+TEST(an_expired_request_uses_up_no_credit)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    atomic_uint ended = 0;
+    struct rg_client *responder CLOSED_BY(rg_close) = node_client(node);
+    struct rg_client *caller CLOSED_BY(rg_close) = node_client(node);
+    struct rg_subscription *requests CLOSED_BY(rg_subscription_close) = NULL;
+    EXPECT_OK(
+        rg_subscribe(responder, &(struct rg_subscribe_options){.credit_messages = 1}, &requests));
+    ask(caller, "expired", 500, &ended);
+    ask(caller, "clock", 3000, &ended);
+    ck_assert(WAIT_FOR(ended == 2, STAGE_WAIT_S));
+    ask(caller, "wanted", LONG_MS, &ended);
+    (void) take(requests, "wanted");
+}
