@@ -58,6 +58,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     } else {
         loop_timer_start(self->loop, &self->again, AGAIN_MS);
     }
+    serve_await_settings(self->serve, false);
 }
 
 void follow_ask(struct follow *self)
@@ -66,10 +67,12 @@ void follow_ask(struct follow *self)
     struct bus_link *link = bus_peer_link(self->raftd);
     wheel_cancel(loop_wheel(self->loop), &self->again);
     bus_request_cancel(self->bus, self->request);
-    /* without a session, the next one asks */
-    if (link != NULL && bus_request(link, &out, ASK_MS_MAX, on_answer, self, &self->request) != 0) {
+    bool is_asked =
+        link != NULL && bus_request(link, &out, ASK_MS_MAX, on_answer, self, &self->request) == 0;
+    if (link != NULL && !is_asked) { /* without a session, the next one asks */
         loop_timer_start(self->loop, &self->again, AGAIN_MS);
     }
+    serve_await_settings(self->serve, is_asked);
 }
 
 static void on_again(struct wheel_timer *timer, void *ud)

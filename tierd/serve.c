@@ -17,6 +17,7 @@ enum {
 };
 
 static const char LOGD[] = "logd-"; /* the beginning of the names of all logds */
+static const char RAFTD[] = "raftd-0";
 
 /* The request for each kind of job. */
 static const uint16_t types[] = {
@@ -34,8 +35,10 @@ struct serve {
     serve_state_fn *on_state;
     void *ud;
     bool is_set;
-    char problem[512];  /* "": the store works, or nothing is known yet */
-    uint64_t failed_ms; /* when the last request failed */
+    bool awaits_settings;
+    struct list deferred; /* raftd's jobs that wait for the settings */
+    char problem[512];    /* "": the store works, or nothing is known yet */
+    uint64_t failed_ms;   /* when the last request failed */
     /* the same for the cache: while it does not work, only tests use it */
     char cache_problem[256];
     struct wheel_timer try_timer;
@@ -56,7 +59,7 @@ static void tell(const struct serve *self, struct bus_link *link)
                WITH(problem, span_of(self->problem)),
                WITH(cache_problem, span_of(self->cache_problem)));
     bool is_wanted = strncmp(bus_link_name(link), LOGD, sizeof(LOGD) - 1) == 0 ||
-                     strcmp(bus_link_name(link), "raftd-0") == 0;
+                     strcmp(bus_link_name(link), RAFTD) == 0;
     if (is_wanted && bus_tell(link, RAILGUN__BUS_TYPE__BUS_TIER_STATE, buf_span(&meta)) != 0) {
         bus_link_close(link); /* the next session gets the state */
     }
@@ -138,6 +141,16 @@ void serve_set_store(struct serve *self, const char *address, const struct crede
     transfers_set_store(self->transfers, address, credentials, cache);
     tell_all(self);
     try_store(self);
+}
+
+void serve_await_settings(struct serve *self, bool awaits)
+{
+    self->awaits_settings = awaits;
+    if (!awaits) {
+        LIST_POP_EACH (struct job, job, &self->deferred, node) {
+            transfers_add(self->transfers, job);
+        }
+    }
 }
 
 void serve_on_up(struct serve *self, struct bus_link *link)
@@ -338,7 +351,7 @@ static int kind_of(uint16_t type, enum job_kind *ret_kind)
     return ERR_UNKNOWN_FRAME;
 }
 
-void serve_on_message(struct serve *self, struct bus_message *message)
+void serve_on_message(struct serve *self, const struct bus_link *link, struct bus_message *message)
 {
     enum job_kind kind = JOB_PUT;
     if (!message->is_request) {
@@ -356,7 +369,11 @@ void serve_on_message(struct serve *self, struct bus_message *message)
     job->avoids_cache = self->cache_problem[0] != '\0';
     job->content = slice_ref(&message->body);
     bus_message_hold(message); /* so that a sender cannot fill the memory */
-    transfers_add(self->transfers, job);
+    if (self->awaits_settings && strcmp(bus_link_name(link), RAFTD) == 0) {
+        list_push_back(&self->deferred, &job->node);
+    } else {
+        transfers_add(self->transfers, job);
+    }
 }
 
 void serve_count(const struct serve *self, struct serve_counts *ret_counts)
@@ -369,6 +386,14 @@ void serve_count(const struct serve *self, struct serve_counts *ret_counts)
 
 /* --- life --- */
 
+static void drop_deferred(void *ud)
+{
+    struct serve *self = ud;
+    LIST_POP_EACH (struct job, job, &self->deferred, node) {
+        job_free(&job);
+    }
+}
+
 struct serve *serve_new(struct owner *owner, struct loop *loop, struct bus *bus,
                         serve_state_fn *on_state, void *ud)
 {
@@ -377,6 +402,8 @@ struct serve *serve_new(struct owner *owner, struct loop *loop, struct bus *bus,
     self->bus = bus;
     self->on_state = on_state;
     self->ud = ud;
+    list_init(&self->deferred);
+    owner_on_end(owner, drop_deferred, self);
     owner_timer(owner, &self->try_timer, on_try, self);
     self->transfers = transfers_new(owner, loop, on_done, self);
     if (self->transfers == NULL) {

@@ -35,10 +35,13 @@ int serve_read_address(struct span message, struct store_address_view *ret_addre
 /* Use this store from now on; "": none. `cache` may be NULL. */
 void serve_set_store(struct serve *self, const char *address, const struct credentials *credentials,
                      const struct cache_settings *cache);
+/* While the settings of the store are being fetched, raftd's requests wait: raftd may have changed
+ * the store just before it sent them. */
+void serve_await_settings(struct serve *self, bool awaits);
 
 void serve_on_up(struct serve *self, struct bus_link *link);
 void serve_on_down(struct serve *self);
-void serve_on_message(struct serve *self, struct bus_message *message);
+void serve_on_message(struct serve *self, const struct bus_link *link, struct bus_message *message);
 void serve_count(const struct serve *self, struct serve_counts *ret_counts);
 
 /* Answer all requests, then call `done`. Until then, new requests are refused. If no logd is

@@ -88,11 +88,10 @@ static void tierd_on_down(void *ud, struct bus_link *link)
 static void tierd_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
     struct tierd *self = ud;
-    (void) link;
     if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_STORE && !message->is_request) {
         follow_ask(self->follow);
     } else {
-        serve_on_message(self->serve, message);
+        serve_on_message(self->serve, link, message);
     }
 }
 

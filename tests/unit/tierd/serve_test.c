@@ -58,6 +58,7 @@ struct pair {
     struct bus_link *link; /* from logd to tierd */
     struct owner *owner;
     struct serve *serve;
+    char run_dir[500];
     char folder[500];
     bool is_set; /* as tierd told logd */
     bool works;
@@ -92,8 +93,7 @@ static void tierd_on_up(void *ud, struct bus_link *link)
 
 static void tierd_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
-    (void) link;
-    serve_on_message(((struct pair *) ud)->serve, message);
+    serve_on_message(((struct pair *) ud)->serve, link, message);
 }
 
 static void ignore_link(void *ud, struct bus_link *link)
@@ -123,11 +123,11 @@ static void pair_begin(struct pair *pair)
         .on_up = tierd_on_up, .on_down = tierd_on_down, .on_message = tierd_on_message, .ud = pair};
     const struct bus_handlers theirs = {
         .on_up = logd_on_up, .on_down = ignore_link, .on_message = logd_on_message, .ud = pair};
-    const char *run_dir = test_folder();
     *pair = (struct pair){.loop = loop_new()};
+    (void) snprintf(pair->run_dir, sizeof(pair->run_dir), "%s", test_folder());
     (void) snprintf(pair->folder, sizeof(pair->folder), "%s", test_folder());
-    const struct bus_options own = {.run_dir = run_dir, .name = "tierd-0"};
-    const struct bus_options other = {.run_dir = run_dir, .name = "logd-0"};
+    const struct bus_options own = {.run_dir = pair->run_dir, .name = "tierd-0"};
+    const struct bus_options other = {.run_dir = pair->run_dir, .name = "logd-0"};
     ck_assert_int_eq(bus_open(&own, pair->loop, &ours, &pair->tierd), 0);
     ck_assert_int_eq(bus_open(&other, pair->loop, &theirs, &pair->logd), 0);
     pair->owner = owner_new(pair->loop);
@@ -195,6 +195,36 @@ static struct slice text_of(const char *text)
     struct slice slice = slice_make(payload, payload_span(payload));
     payload_unref(&payload);
     return slice;
+}
+
+TEST_WITH(pair, only_requests_of_raftd_wait_for_the_settings)
+{
+    const struct bus_handlers handlers = {
+        .on_up = logd_on_up, .on_down = ignore_link, .on_message = logd_on_message, .ud = pair};
+    const struct bus_options options = {.run_dir = pair->run_dir, .name = "raftd-0"};
+    const struct bus_outgoing check = {.type = RAILGUN__BUS_TYPE__BUS_TIER_CHECK};
+    struct bus_link *of_logd = pair->link;
+    struct bus *raftd = NULL;
+    ck_assert_int_eq(bus_open(&options, pair->loop, &handlers, &raftd), 0);
+    (void) bus_connect(raftd, "tierd-0");
+    while (pair->link == of_logd) {
+        loop_turn(pair->loop);
+    }
+    serve_await_settings(pair->serve, true);
+    ck_assert_int_eq(bus_request(pair->link, &check, ANSWER_MS_MAX, on_answer, pair, NULL), 0);
+    pair->link = of_logd;
+    for (int i = 0; i < 3; i++) {
+        ck_assert_int_eq(ask(pair, check.type, check.meta, NULL), ERR_BAD_CONFIG);
+    }
+
+    pair->is_answered = false;
+    use_folder(pair, pair->folder);
+    serve_await_settings(pair->serve, false);
+    while (!pair->is_answered) {
+        loop_turn(pair->loop);
+    }
+    ck_assert_int_eq(pair->status, 0);
+    bus_close(&raftd);
 }
 
 TEST_WITH(pair, an_object_is_stored_read_listed_and_deleted)
