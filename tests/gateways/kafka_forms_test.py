@@ -430,6 +430,7 @@ def test_readers_get_the_same_from_the_store_and_after_a_restore(_: Node) -> Non
         (new.dir / "key").write_text(lost.adminctl("store", "key"))
         lost.signal_all(signal.SIGKILL)
         new.adminctl("restore", "--from", f"dir:{lost.dir}/store", "--key", f"{new.dir}/key")
+        new.adminctl("cluster", "resume")  # pushes wait while the cluster is on hold
         twins.node = new
         twins.compare("restored")
 
