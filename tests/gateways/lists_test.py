@@ -290,7 +290,9 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         text = said(first, "read split -N u --timeout 2s", 5)
         assert "readable" in text.splitlines() and text.count("cannot read") == 1, text
         assert "partitions 0-2" in text, text
-        assert said(first, "read split -n 1 -N u") == "readable"
+        lines = said(first, "read split -n 1 -N u").splitlines()
+        # That note appears once the node has waited in vain for the catalogue's leader.
+        assert [line for line in lines if "lists may be old" not in line] == ["readable"], lines
 
 
 if __name__ == "__main__":
