@@ -129,10 +129,14 @@ def test_pages_and_proxies_are_no_local_programs(node: Node) -> None:
 
 
 def library_sources() -> dict[str, str]:
-    """Return the modules of nats.js by their paths."""
+    """Return the modules of nats.js by their paths, in the versions that its JetStream uses."""
     top = HERE / "node_modules"
-    files = [*top.glob("@nats-io/*/lib/*.js"), top / "tweetnacl/nacl-fast.js"]
-    return {f"/{file.relative_to(top)}": file.read_text() for file in files}
+    return {
+        f"/{file.relative_to(folder)}": file.read_text()
+        for folder in (top, top / "@nats-io/jetstream/node_modules")
+        for pattern in ("@nats-io/*/lib/*.js", "tweetnacl/nacl-fast.js")
+        for file in folder.glob(pattern)
+    }
 
 
 PAGE = """async (sources, servers) => {
@@ -140,8 +144,10 @@ PAGE = """async (sources, servers) => {
     "@nats-io/nats-core/internal": "/@nats-io/nats-core/lib/internal_mod.js" };
   const modules = {};
   const load = (name, from) => {
-    const path = name[0] === "." ? new URL(`${name}.js`, `file://${from}`).pathname
+    const path = name[0] === "."
+      ? new URL(name.replace(/([.]js)?$/, ".js"), `file://${from}`).pathname
       : mains[name] ?? `/${name}/lib/mod.js`;
+    if (!(path in sources)) throw Error(`there is no module ${path}`);
     if (!modules[path]) {
       const module = (modules[path] = { exports: {} });
       const run = new Function("module", "exports", "require", sources[path]);

@@ -128,8 +128,8 @@ class Browser:
             awaitPromise=True,
             returnByValue=True,
         )
-        if "exceptionDetails" in answer:
-            raise BrowserError(answer["result"].get("description"))
+        if details := answer.get("exceptionDetails"):
+            raise BrowserError(details.get("exception", {}).get("description") or details)
         return answer["result"].get("value")
 
     def wait(self, script: str) -> Any:
