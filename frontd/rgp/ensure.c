@@ -28,9 +28,17 @@ static const struct pass ENSURE = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE
 static const struct pass DELETE = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE,
                                    .answer = RAILGUN__FRAME__BODY_DELETE_OK};
 
+static void note_end(const struct request *request)
+{
+    if (request->session != NULL) {
+        request->session->ensured_ms = loop_now_ms(request->frontd->loop);
+    }
+}
+
 static void ensure_done(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
+    note_end(request);
     if (outcome == BUS_OK && reply->status == 0) {
         audit_ensured(request, reply->meta);
     }
@@ -44,6 +52,7 @@ static void ensure_without_loss_done(struct request *request, enum bus_outcome o
         ensure_done(request, outcome, reply);
         return;
     }
+    note_end(request);
     session_fail_request(request, ERR_DENIED, ENSURE_LOSS_DENIED);
 }
 
@@ -232,8 +241,12 @@ int handle_ensure(struct session *self, const struct frame_view *view, const Rai
     }
     struct frame_view passed = *view;
     passed.body = buf_span(&body);
-    return pass_to_raftd(self, &passed, &ENSURE, done_of(self, frame->ensure, &allowed),
-                         allowed.guarded);
+    int result = pass_to_raftd(self, &passed, &ENSURE, done_of(self, frame->ensure, &allowed),
+                               allowed.guarded);
+    if (result == 0) {
+        self->ensured_ms = UINT64_MAX;
+    }
+    return result;
 }
 
 int handle_delete(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
@@ -243,10 +256,14 @@ int handle_delete(struct session *self, const struct frame_view *view, const Rai
         relay_guard_check(self, view, delete) != 0) {
         return FRAME_ANSWERED;
     }
+    const struct catalog_stream *stream = delete->kind != RAILGUN__KIND__KIND_EXCHANGE
+                                              ? session_stream(self, span_of(delete->name))
+                                              : NULL;
+    if (stream != NULL && patience_meets_newer_stream(self, view, stream->created_us)) {
+        return frame_refuse(self, view, ERR_NO_QUORUM, err_text(ERR_SUPERSEDED));
+    }
     bool is_guarded = delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;
-    const struct catalog_stream *guarded =
-        is_guarded ? session_stream(self, span_of(delete->name)) : NULL;
-    return pass_to_raftd(self, view, &DELETE, effect_answer, guarded);
+    return pass_to_raftd(self, view, &DELETE, effect_answer, is_guarded ? stream : NULL);
 }
 
 /* Other rules apply to a new name, so only a user who may read the records can give one. */

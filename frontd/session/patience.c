@@ -66,10 +66,15 @@ bool patience_meets_newer_stream(const struct session *session, const struct fra
                                  uint64_t created_us)
 {
     const struct patience *self = &session->patience;
-    if (self->read_ms <= self->arrived_ms + LATE_MS || self->is_awaited ||
+    uint64_t now_ms = loop_now_ms(session->frontd->loop);
+    if (self->read_ms == 0 || now_ms <= self->arrived_ms + LATE_MS || self->is_awaited ||
         (repeat_of_frame(view->field, view->body) & REPEAT_REMOVES) == 0) {
         return false;
     }
-    uint64_t age_ms = loop_now_ms(session->frontd->loop) - self->arrived_ms;
+    bool lay_unread = self->read_ms > self->arrived_ms + LATE_MS;
+    if (!lay_unread && session->ensured_ms >= self->read_ms) {
+        return false; /* an earlier request of this client may have created the stream */
+    }
+    uint64_t age_ms = now_ms - (lay_unread ? self->arrived_ms : self->read_ms);
     return created_us + age_ms * 1000 > clock_real_us();
 }

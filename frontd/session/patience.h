@@ -34,8 +34,8 @@ void patience_extend(struct patience *self, const struct frontd *frontd);
 
 /* Why the frame must not begin any more; NULL: it may. */
 const char *patience_problem(const struct session *session, const struct frame_view *view);
-/* Would the frame remove records from a stream that was created while the frame lay unread in the
- * socket? Its client has meant an earlier stream of that name, and may have given up. */
+/* Would the frame remove records from a stream that was created while its request waited, in the
+ * socket or in frontd? Its client has meant an earlier stream of that name, and may have given up. */
 bool patience_meets_newer_stream(const struct session *session, const struct frame_view *view,
                                  uint64_t created_us);
 /* Is the frame a change with a deadline? */

@@ -133,6 +133,7 @@ struct session {
     struct list awaiting;         /* requests that this client received and may still answer */
     uint64_t publisher;           /* the session's number, unique in this frontd */
     struct patience patience;     /* of the frame that is being handled */
+    uint64_t ensured_ms;          /* the end of its last Ensure; UINT64_MAX: that is open */
     struct barrier_wait wait;     /* of the frame that is being handled: see session_swap_wait */
     struct barrier_waiter waiter; /* wakes the connection */
     bool has_marked_corrs;        /* only if a gateway chooses all corrs, never the client */

@@ -195,5 +195,24 @@ def test_removals_that_wait_at_a_hung_gateway_undo_nothing(_: Node) -> None:
     run_cases(give_up, amqp_queue, amqp_purge, daemon="frontd-15")
 
 
+def test_removals_that_waited_for_a_majority_spare_the_next_queue(_: Node) -> None:
+    with cluster() as (hung, healthy), ExitStack() as gateway:
+        runs = [case(hung, healthy) for case in (amqp_queue, amqp_purge)]
+
+        def advance() -> None:
+            for each in runs:
+                next(each, None)
+
+        advance()
+        with hung.hang("raftd"), healthy.hang("raftd"):
+            wait_for(lambda: not succeeds(hung, "--timeout 3s stream ensure no-majority"))
+            advance()
+            time.sleep(1.5)  # the gateway reads the requests, and they become late
+            gateway.enter_context(hung.hang("frontd-15"))
+        advance()
+        gateway.close()
+        advance()
+
+
 if __name__ == "__main__":
     main(globals())

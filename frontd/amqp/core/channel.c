@@ -15,6 +15,7 @@
 #include "frontd/amqp/core/consumer.h"
 
 enum { STEPS_IN_A_ROW = 256, PAUSE_MS_MIN = 4, PAUSE_MS_MAX = 500, REPEAT_MS = 60000 };
+enum { SILENT_MS = 3000 }; /* longer than an election */
 
 void amqp_channel_touch(struct amqp_channel *self)
 {
@@ -358,6 +359,7 @@ static bool command_begin(struct amqp_channel *self, struct amqp_command *comman
     }
     list_remove(&command->link);
     self->running = command;
+    self->repeats_since_ms = amqp_now_ms(self->client);
     if (!sets_up(command->id)) {
         buf_release(&self->promised);
     }
@@ -374,10 +376,24 @@ static bool command_begin(struct amqp_channel *self, struct amqp_command *comman
     return true;
 }
 
+/* Has the running command waited too long for the catalogue's leader? */
+static bool has_waited_in_vain(const struct amqp_channel *self)
+{
+    const struct barrier *barrier = self->client->gateway.frontd->barrier;
+    return (self->until == is_fresh || self->until == is_fresh_in_turn) && self->running != NULL &&
+           amqp_now_ms(self->client) >= self->repeats_since_ms + REPEAT_MS &&
+           barrier_is_silent(barrier, SILENT_MS) &&
+           (removes(self->running->id) || list_is_empty(&self->client->unstored));
+}
+
 /* Returns false if nothing can be done now. */
 static bool channel_step(struct amqp_channel *self)
 {
     struct amqp_command *command = LIST_PEEK(&self->commands, struct amqp_command, link);
+    if (self->call.next != NULL && gateway_call_is_due(&self->call) && has_waited_in_vain(self)) {
+        amqp_fail(self, AMQP_CONNECTION_FORCED, "%s", err_text(ERR_NO_QUORUM));
+        return true;
+    }
     if (self->call.next != NULL) {
         if (!gateway_call_is_due(&self->call) || (self->until != NULL && !self->until(self))) {
             return false;
