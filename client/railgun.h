@@ -390,8 +390,8 @@ struct rg_records {
     size_t count;
 };
 /* Get the last `count` records with this key, newest first; 0: all. Tombstones are included. */
-int rg_history(struct rg_client *client, const char *stream, struct rg_bytes key, uint64_t count,
-               struct rg_records *ret_records);
+int rg_history(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+               struct rg_bytes key, uint64_t count, struct rg_records *ret_records);
 void rg_records_free(struct rg_records *records);
 
 #define RG_ABSENT UINT64_MAX
@@ -413,10 +413,11 @@ struct rg_appended {
     bool is_duplicate; /* the stream had all these message IDs, so nothing was stored now */
 };
 /* Append messages to one key, all or none, if the key's newest record has the offset `if_offset`
- * (0: the key has no record). Otherwise RG_ERR_WRONG_OFFSET. Each message must have this key or
- * none. Other results as of rg_publish_batch. `ret_appended` may be NULL. */
-int rg_append(struct rg_client *client, const char *stream, struct rg_bytes key, uint64_t if_offset,
-              const struct rg_message *messages, size_t count, struct rg_appended *ret_appended);
+ * (0: the key has no record, or is deleted). Otherwise RG_ERR_WRONG_OFFSET. Each message must have
+ * this key or none. Other results as of rg_publish_batch. `ret_appended` may be NULL. */
+int rg_append(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+              struct rg_bytes key, uint64_t if_offset, const struct rg_message *messages,
+              size_t count, struct rg_appended *ret_appended);
 
 /* --- consuming in groups --- */
 struct rg_consumer;

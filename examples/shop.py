@@ -156,7 +156,8 @@ def main(client: railgun.Client, db: sqlite3.Connection) -> None:
 
 if __name__ == "__main__":
     try:
-        with railgun.connect(timeout=60) as client, closing(sqlite3.connect("shop.db", 60)) as db:
+        with (railgun.connect(timeout=60) as client,
+              closing(sqlite3.connect("shop.db", timeout=60)) as db):
             main(client, db)
     except (railgun.Error, ValueError) as error:
         sys.exit(f"shop.py: {error}")

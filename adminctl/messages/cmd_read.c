@@ -105,9 +105,10 @@ static int read_newest_first(struct ctl *ctl)
     struct rg_records records = {0};
     uint64_t count =
         min_u64(given_count, reading.from.at == RG_START_LAST_N ? reading.from.value : UINT64_MAX);
-    int error = count != 0 ? rg_history(ctl->client, CURRENT_ADDRESS(ctl), given_options.key,
-                                        count != UINT64_MAX ? count : 0, &records)
-                           : 0;
+    int error = count != 0
+                    ? rg_history(ctl->client, CURRENT_ADDRESS(ctl), reading.stream_id,
+                                 given_options.key, count != UINT64_MAX ? count : 0, &records)
+                    : 0;
     if (error < 0) {
         return CTL_FAIL_CALL(ctl, error, "cannot read stream '%s'", ctl->arguments[0]);
     }
@@ -240,7 +241,7 @@ const struct command read_commands[] = {
              "could be written.",
      OPTIONS(read_specs),
      .needs = "newest-first:key",
-     .excludes = "format:json newest-first:to,follow,filter,last-per-key,stream-id",
+     .excludes = "format:json newest-first:to,follow,filter,last-per-key",
      PARTITIONS(.runs_once = true, .offsets = "stream-id newest-first", .positions = "from to"),
      .run = cmd_read},
     {.usage = "adminctl get STREAM KEY [--format TEXT]",

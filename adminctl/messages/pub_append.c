@@ -33,7 +33,7 @@ static int send_all(struct pub *self, const struct pub_batch *batch, uint64_t if
     if (result != 0) {
         return result;
     }
-    int error = rg_append(self->ctl->client, pub_address(self), self->template.key, if_offset,
+    int error = rg_append(self->ctl->client, pub_address(self), NULL, self->template.key, if_offset,
                           batch->messages, batch->count, &appended);
     if (error == RG_ERR_WRONG_OFFSET) {
         return ctl_fail_with(error, STR_FORMAT(64, "the key has offset %" PRIu64, appended.offset),

@@ -9,6 +9,7 @@
 enum {
     DRIFT_PARTS = 1000, /* two clocks that NTP keeps differ by at most one part in so many */
     CHECK_US = 1000 * 1000,
+    SAMPLE_US = 5 * CHECK_US, /* then the bound has lost 5 ms */
 };
 
 static void take_sample(struct server_clock *self, uint64_t clock_ms)
@@ -37,9 +38,15 @@ void server_clock_note(struct rg_client *client, uint64_t clock_ms)
     }
 }
 
-uint64_t server_clock_origin_us(const struct rg_client *client, uint64_t now_us)
+uint64_t server_clock_origin_us(struct rg_client *client, uint64_t now_us)
 {
-    return client->clock.sample_ms != 0 ? now_us - bound_us(&client->clock, now_us) : 0;
+    if (client->clock.sample_ms == 0) {
+        return 0;
+    }
+    if (now_us > client->clock.sample_us + SAMPLE_US) { /* a busy connection has no heartbeats */
+        server_clock_check(client);
+    }
+    return now_us - bound_us(&client->clock, now_us);
 }
 
 static void on_pong(struct call *call)

@@ -11,8 +11,8 @@ void server_clock_start(struct rg_client *client, uint64_t clock_ms);
 /* The server's clock has shown this time, or a later one. */
 void server_clock_note(struct rg_client *client, uint64_t clock_ms);
 /* The client's time in microseconds at which the server's clock showed 0, as estimated at `now_us`.
- * The result wraps around. Returns 0 if the server does not tell its clock. */
-uint64_t server_clock_origin_us(const struct rg_client *client, uint64_t now_us);
+ * The result wraps around. Returns 0 if the server does not tell its clock. Renews an old sample. */
+uint64_t server_clock_origin_us(struct rg_client *client, uint64_t now_us);
 /* Ask the server for its time, at most once a second. The bound is too high if the server's clock
  * has stood still, as in a paused virtual machine. All requests would then look expired. */
 void server_clock_check(struct rg_client *client);

@@ -761,7 +761,8 @@ static int ack_sync_encode(struct rg_consumer *consumer, uint64_t first, uint64_
     }
     lock_give(&book->lock);
     if (!is_known) {
-        return error_note(ERR_NOT_DELIVERED, "not delivered on this connection, or given back");
+        return error_note(ERR_NOT_DELIVERED, "not delivered on this connection, or given back, as "
+                                             "after a failed publish of this client");
     }
     VIEW_WRITE(body, ack, .sync = true, .epoch = consumer->epoch);
     return 0;

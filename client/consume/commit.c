@@ -193,6 +193,7 @@ static int begin_append(struct commit_frame *frame, struct commit_output *output
     message.headers = others;
     message.header_count = count;
     memcpy(&output->if_offset, condition->value.data, sizeof(output->if_offset));
+    output->if_offset = output->if_offset != RG_ABSENT ? output->if_offset : 0;
     output->is_append = frame->is_sealed = true;
     return publish_encode(frame->consumer->client, &message, &output->records);
 }

@@ -751,21 +751,26 @@ static int copy_to_end(struct rg_reader *reader, struct buf *found)
     return 0;
 }
 
-int rg_history(struct rg_client *client, const char *stream, struct rg_bytes key, uint64_t count,
-               struct rg_records *ret_records)
+int rg_history(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+               struct rg_bytes key, uint64_t count, struct rg_records *ret_records)
 {
     const struct rg_read_options options = {.key = key};
     const struct rg_start start = {count != 0 ? RG_START_LAST_N : RG_START_FIRST, count};
     struct rg_reader *reader = NULL;
     LOCAL_BUF(found);
     if (ret_records == NULL || stream == NULL || key.size == 0) {
-        return error_note(ERR_USAGE, "rg_history: an argument is NULL, or the key is empty");
+        return error_note(ERR_USAGE, "the key of a history is empty, or an argument is NULL");
     }
-    int result = rg_reader_open_with(client, stream, start, &options, &reader);
+    int result = rg_reader_open_pinned(client, stream, stream_id, start, &options, &reader);
     if (result != 0) {
         return result;
     }
-    result = copy_to_end(reader, &found);
+    client_lock(client);
+    result = client_check_takes_appends(client, "the history of a key");
+    client_unlock(client);
+    if (result == 0) {
+        result = copy_to_end(reader, &found);
+    }
     rg_reader_close(&reader);
     struct rg_record **copies = (struct rg_record **) (void *) found.data;
     size_t left = found.size / sizeof(struct rg_record *);

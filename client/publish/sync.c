@@ -348,20 +348,18 @@ int rg_delete(struct rg_client *client, const char *stream, struct rg_bytes key,
 }
 
 /* `messages` all have their key. Lock not held. */
-static int append_send(struct rg_client *client, const char *stream, uint64_t if_offset,
+static int append_send(struct rg_client *client, const char *stream, struct span conditions,
                        const struct rg_message *messages, size_t count,
                        struct rg_appended *ret_appended)
 {
-    LOCAL_BUF(extra);
     struct rg_record_result *results = MEM_NEW_ARRAY(count, struct rg_record_result);
     struct rg_published published = {0};
     uint64_t began_us = client_now_us();
     int result = 0;
-    VIEW_WRITE(&extra, publish, WITH_MESSAGE(expect, expect, WITH(key_offset, if_offset)));
     do {
         client_lock(client);
-        result = publish_and_wait(client, span_of(stream), messages, count, buf_span(&extra),
-                                  results, &published);
+        result = publish_and_wait(client, span_of(stream), messages, count, conditions, results,
+                                  &published);
         client_unlock(client);
     } while (call_outwaits_scan(client, result, began_us));
     if (result == ERR_WRONG_OFFSET) {
@@ -376,8 +374,9 @@ static int append_send(struct rg_client *client, const char *stream, uint64_t if
     return result;
 }
 
-int rg_append(struct rg_client *client, const char *stream, struct rg_bytes key, uint64_t if_offset,
-              const struct rg_message *messages, size_t count, struct rg_appended *ret_appended)
+int rg_append(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+              struct rg_bytes key, uint64_t if_offset, const struct rg_message *messages,
+              size_t count, struct rg_appended *ret_appended)
 {
     int result = messages_check(client, stream, messages, count, "rg_append");
     if (result != 0) {
@@ -401,7 +400,12 @@ int rg_append(struct rg_client *client, const char *stream, struct rg_bytes key,
     for (size_t i = 0; i < count; i++) {
         keyed[i].key = key;
     }
-    result = append_send(client, stream, if_offset != RG_ABSENT ? if_offset : 0, keyed, count,
+    LOCAL_BUF(conditions);
+    VIEW_WRITE(
+        &conditions, publish,
+        .stream_id = span_make(stream_id, stream_id != NULL ? STREAM_ID_SIZE : 0),
+        WITH_MESSAGE(expect, expect, WITH(key_offset, if_offset != RG_ABSENT ? if_offset : 0)));
+    result = append_send(client, stream, buf_span(&conditions), keyed, count,
                          ret_appended != NULL ? ret_appended : &(struct rg_appended){0});
     mem_free(keyed);
     return result;

@@ -126,7 +126,9 @@ static void subscription_free(struct rg_subscription *self)
     client_lock(self->client);
     subscription_drop_queue(self);
     arrivals_drop(self->client, self);
-    triage_forget(self);
+    if (self->client->subs.probe.subscription == self) {
+        self->client->subs.probe.subscription = NULL;
+    }
     client_unlock(self->client);
     buf_release(&self->request);
     channel_release(&self->channel);

@@ -103,14 +103,6 @@ void triage_note_reply(struct rg_client *client, struct span reply_to)
     probe->subscription = NULL;
 }
 
-void triage_forget(struct rg_subscription *subscription)
-{
-    struct probe *probe = &subscription->client->subs.probe;
-    if (probe->subscription == subscription) {
-        probe->subscription = NULL;
-    }
-}
-
 uint32_t rg_time_left_ms(const struct rg_subscription *subscription,
                          const struct rg_es_delivery *delivery)
 {

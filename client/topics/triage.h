@@ -31,7 +31,5 @@ static inline bool triage_admits(struct rg_subscription *subscription,
 }
 /* The program replies to this address. Lock held. */
 void triage_note_reply(struct rg_client *client, struct span reply_to);
-/* The subscription ends. Lock held. */
-void triage_forget(struct rg_subscription *subscription);
 
 #endif

@@ -315,11 +315,12 @@ static uint64_t proposed_index(const struct stream *stream, const struct uuid *s
  * differently, so a batch can begin with old ones and end with new ones. */
 static bool has_outputs(const struct publish *publish)
 {
-    struct uuid refuser = received_refuser(&publish->forwarded.sender);
-    return proposed_index(publish->stream, &publish->forwarded.sender) >=
-               publish->forwarded_first ||
-           (expect_is_by_key(&publish->expect) &&
-            proposed_index(publish->stream, &refuser) >= publish->forwarded_first);
+    uint64_t received = proposed_index(publish->stream, &publish->forwarded.sender);
+    if (expect_is_by_key(&publish->expect)) {
+        struct uuid refuser = received_refuser(&publish->forwarded.sender);
+        received = max_u64(received, proposed_index(publish->stream, &refuser));
+    }
+    return received >= publish->forwarded_first;
 }
 
 /* Log that the condition of a transaction's output does not hold. */
@@ -369,6 +370,14 @@ static enum publish_step publish_store(struct append *self, struct publish *publ
         (refusal.error == ERR_WRONG_OFFSET || refusal.error == ERR_CORRUPT ||
          refusal.error == ERR_QUOTA)) {
         return publish_log_refusal(self, publish, screening->ts_us);
+    }
+    char detail[64];
+    if (refusal.has_key_offset) {
+        refusal.detail =
+            refusal.key_offset == 0
+                ? "the key has no record"
+                : str_format(detail, sizeof(detail),
+                             "the key's newest record has the offset %" PRIu64, refusal.key_offset);
     }
     if (refusal.error == ERR_WRONG_OFFSET && !refusal.has_key_offset) {
         publish_refuse_offset(self, publish);

@@ -230,6 +230,30 @@ static bool screen_records(struct screen *self)
     return true;
 }
 
+/* The records of an append to a key are stored all or none. So they cannot be partly duplicates. */
+static bool screen_whole(struct screen *self, uint64_t hot_end)
+{
+    struct publish *publish = self->publish;
+    if (!screen_records(self)) {
+        return false;
+    }
+    if (self->kept == 0 || self->dropped.size == 0 || !publish->atomic ||
+        publish->expect.what_case != EXPECT__KEY_OFFSET) {
+        return true;
+    }
+    if (publish->own == NULL) {
+        self->error = (struct answer_error){.error = ERR_DUPLICATE_MISMATCH, .has_record = true};
+        self->error.detail = "its ID is known or repeated, but other records of the append are new";
+        memcpy(&self->error.record, self->dropped.data, sizeof(self->error.record));
+        return false;
+    }
+    ids_hot_cut(ids_hot(self->ids), hot_end); /* an output cannot be refused: keep all records */
+    publish->exceptions.size = self->exceptions_before;
+    self->dropped.size = self->refreshed.size = self->kept = 0;
+    self->keeps_repeats = true;
+    return screen_records(self);
+}
+
 /* Copy the records that are left. Returns 0, or ERR_OVERLOADED if there is no memory. */
 static int screen_cut(const struct screen *self, struct slice *ret_batch)
 {
@@ -390,7 +414,7 @@ bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us
     result.is_screened = true;
     result.hot_end = ids_hot_end(ids_hot(stream->ids));
     int error = 0;
-    bool goes_on = screen_records(&screen);
+    bool goes_on = screen_whole(&screen, result.hot_end);
     if (goes_on) {
         error = screen_cut(&screen, &result.batch);
         goes_on = error == 0;

@@ -419,7 +419,7 @@ static int attach_rewind(struct groups *self, const struct wish *wish, struct ho
     struct group_numbers numbers = group_numbers(hosted->group);
     bool is_alone = group_member_next(hosted->group, NULL) == NULL;
     if (numbers.floor > floor || (is_alone && (numbers.floor < floor || numbers.holes != 0))) {
-        error = groups_seek(self, hosted, floor);
+        error = groups_seek(self, hosted, NULL, floor);
         groups_end_members(self, hosted);
         groups_touched(self, hosted);
     }

@@ -383,8 +383,10 @@ void groups_after_txn(struct groups *self, struct hosted *hosted, uint64_t index
 void leases_end_empty(struct groups *self, struct hosted *hosted);
 /* In control.c: does an append of this group wait for its target's verdict (txn/appends.h)? */
 bool groups_has_undecided(struct groups *self, const struct hosted *hosted);
-/* In control.c: set the group's position. Returns 0, or ERR_OVERLOADED if that must wait. */
-int groups_seek(struct groups *self, struct hosted *hosted, uint64_t floor);
+/* In control.c: set the group's position. `ask` is NULL for a consumer's saved position. Returns 0,
+ * or ERR_OVERLOADED if that must wait. */
+int groups_seek(struct groups *self, struct hosted *hosted, const struct group_control_view *ask,
+                uint64_t floor);
 /* In attach.c: an entry with acknowledgements was applied. */
 void groups_attach_acks_applied(struct groups *self, uint64_t index);
 /* Append a keyed group's fields of GroupInfo to self->meta. */

@@ -63,12 +63,15 @@ bool groups_has_undecided(struct groups *self, const struct hosted *hosted)
     return self->txns.listeners->has_undecided(self, group_replicated(hosted->group)->id);
 }
 
-int groups_seek(struct groups *self, struct hosted *hosted, uint64_t floor)
+int groups_seek(struct groups *self, struct hosted *hosted, const struct group_control_view *ask,
+                uint64_t floor)
 {
     if (groups_has_undecided(self, hosted)) {
         return ERR_OVERLOADED;
     }
+    struct range bypassed = bypassed_after_move(self, hosted, ask, floor);
     group_seek(hosted->group, floor);
+    group_bypass(hosted->group, bypassed);
     hosted->delivered_us = hosted->acked_us = hosted->acked_total = 0;
     aways_tell_seek(self, hosted);
     return 0;
@@ -80,15 +83,7 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
     int error =
         groups_start_floor(self, &control->to, buf_span(&group_replicated(hosted->group)->spec),
                            control->ask.on_gap, &floor);
-    if (error != 0) {
-        return error;
-    }
-    struct range bypassed = bypassed_after_move(self, hosted, &control->ask, floor);
-    error = groups_seek(self, hosted, floor);
-    if (error == 0) {
-        group_bypass(hosted->group, bypassed);
-    }
-    return error;
+    return error != 0 ? error : groups_seek(self, hosted, &control->ask, floor);
 }
 
 /* A note may give its reader another position than the floor, so a seek must not leave it. */

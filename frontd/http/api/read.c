@@ -588,6 +588,8 @@ static bool read_end(struct reader *self, struct position *ret_to)
         problem = "to: must be latest, an offset, -N or @TIME (@2026-11-20T21:40:22Z)";
     } else if (waits && ret_to->at != RAILGUN__START__AT__AT_OFFSET) {
         problem = "to: with wait or events, it must be an offset";
+    } else if (text != NULL && self->last_per_key) {
+        problem = "to does not work with last_per_key";
     } else if (self->is_newest_first && (waits || self->has_limit || self->last_per_key)) {
         problem = "newest_first does not work with limit, wait, last_per_key or events. For the "
                   "last N records, give from=-N";

@@ -4,6 +4,7 @@
 #include "frontd/stream/partitions/private.h"
 
 #include "common/base/clock.h"
+#include "common/base/str.h"
 #include "common/wire/batch.h"
 
 #include "frontd/catalog/timer_tables.h"
@@ -288,7 +289,13 @@ int whole_publish(const struct whole *self)
     }
     if (publish.expect.size != 0 &&
         expect_view(publish.expect).what_case != EXPECT__STREAM_EXISTS) {
-        return whole_refuse(self, "a publish with a condition");
+        char what[80] = "a publish with a condition";
+        if (placing.has_keys && !placing.is_spread) {
+            (void) str_format(what, sizeof(what),
+                              "a publish with a condition, whose key belongs to partition %u,",
+                              placing.partition);
+        }
+        return whole_refuse(self, what);
     }
     if (!placing.has_keys) {
         return whole_pass(self);

@@ -9,7 +9,7 @@ export type Offsets = (bigint | number | { first: bigint | number; last: bigint 
 
 export interface SeekOptions extends Abortable {
   /** If you seek to a saved offset: the stream's ID that you saved with it. */
-  streamId?: Uint8Array;
+  streamId?: Uint8Array | string;
   /** If the position is before the first record. Default: the error OUT_OF_RANGE. */
   onGap?: "error" | "first" | "latest";
   /** Without it, a whole Kafka topic is refused. */

@@ -58,7 +58,7 @@ export interface ConsumeOptions extends Abortable {
    * consumer misses nothing from that offset on: a group that has passed the offset moves back, and
    * a group without other members also moves forward. OUT_OF_RANGE: the stream lacks that offset.
    */
-  streamId?: Uint8Array;
+  streamId?: Uint8Array | string;
   /** @deprecated `mode` and `filter` are always checked. */
   strict?: true;
   /** If `start` is before the first record. Default: the error OUT_OF_RANGE. */

@@ -4,7 +4,7 @@ import { type Data, Writer, encodeFrame } from "./codec.js";
 import { Code, RailgunError, errorOf, positive, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
-import { type NewRecord, type RecordOptions, encodeRecord, idOf } from "./records.js";
+import { type NewRecord, type RecordOptions, checkStreamId, encodeRecord, idOf } from "./records.js";
 import type { Part, Session } from "./session.js";
 
 /** Conditions of a publish. If one does not hold, nothing is stored. */
@@ -15,7 +15,7 @@ export interface Conditions {
   /** Must equal the stream's fence, else FENCED. */
   fence?: Data;
   /** The name must still belong to this stream, else STREAM_CHANGED. */
-  streamId?: Uint8Array;
+  streamId?: Uint8Array | string;
 }
 
 export interface Published {
@@ -208,7 +208,8 @@ export class Publisher implements Part {
       for (const record of records) this.#add(batch, record.payload, record);
       const { expect, fence } = conditions;
       batch.head = {
-        expect: wireExpect(expect), fence: fence as Uint8Array, streamId: conditions.streamId,
+        expect: wireExpect(expect), fence: fence as Uint8Array,
+        streamId: checkStreamId(conditions.streamId),
       };
       batch.headBytes += encodeFrame(new Writer(), { publish: batch.head }); // also checks them
       batch.head = structuredClone(batch.head); // the program may change its objects

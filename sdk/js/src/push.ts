@@ -28,6 +28,8 @@ interface NodeRequest extends AsyncIterable<Uint8Array> {
   readableEnded?: boolean;
 }
 interface NodeResponse {
+  /** True if other code, such as a time limit, has answered already. */
+  readonly headersSent?: boolean;
   writeHead(status: number, headers: Record<string, string>): { end(body: string): unknown };
 }
 
@@ -109,5 +111,7 @@ export function nodeReceiver(
 ): (request: NodeRequest, response: NodeResponse) => void {
   const receive = receiver(handler, options);
   return (request, response) => void receive(chunksOfNode(request), request.headers)
-    .then(({ status, headers, body }) => response.writeHead(status, headers).end(body));
+    .then(({ status, headers, body }) => {
+      if (!response.headersSent) response.writeHead(status, headers).end(body);
+    });
 }

@@ -2,7 +2,9 @@
 import { type Data, isEmpty } from "./codec.js";
 import { Code, RailgunError, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
-import { type Start, StoredRecord, decodeBatch, supersedes, wireStart } from "./records.js";
+import {
+  type Start, StoredRecord, checkStreamId, decodeBatch, supersedes, wireStart,
+} from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import { Source } from "./source.js";
 
@@ -18,7 +20,7 @@ export interface ReadOptions extends Abortable {
   /** Only the newest record of each key. */
   lastPerKey?: boolean;
   /** If you continue at a saved offset: the `streamId` that you saved with it. */
-  streamId?: Uint8Array;
+  streamId?: Uint8Array | string;
 }
 
 const WAIT_MS = 1000;
@@ -58,7 +60,7 @@ export class Reader extends Source<StoredRecord> {
   /** @internal */
   constructor(session: Session, stream: string, options: ReadOptions) {
     super(session);
-    const { filter, key, lastPerKey, streamId } = options;
+    const { filter, key, lastPerKey } = options, streamId = checkStreamId(options.streamId);
     const start = wireStart(options.start);
     this.#read =
       { stream, start, filter, key: key as Uint8Array, lastPerKey, streamId, takesSkips: true };

@@ -49,12 +49,17 @@ export function wireStart(start: Start | undefined): wire.Start | undefined {
   throw usage('start must be "first", "latest", an offset, a Date or { last: n }');
 }
 
+const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
+
 /** Returns a copy of an ID that the program has saved. The server would ignore an empty ID. */
-export function checkStreamId(streamId: Uint8Array | undefined): Uint8Array | undefined {
+export function checkStreamId(streamId: Uint8Array | string | undefined): Uint8Array | undefined {
   if (streamId === undefined) return undefined;
+  if (typeof streamId === "string" && UUID.test(streamId)) {
+    return Uint8Array.from(streamId.match(/\w\w/g) ?? [], (digits) => parseInt(digits, 16));
+  }
   const bytes = bytesOf(streamId, "streamId");
   if (bytes.length === 16) return Uint8Array.from(bytes);
-  throw usage("streamId must be the 16 bytes that a reader or consumer has as its streamId");
+  throw usage("streamId must be the 16 bytes of a stream's ID, or their text as a UUID");
 }
 
 /** A spread record has only the bytes, so a `key`, `id` or `headers` there is the program's own. */

@@ -100,7 +100,7 @@ export interface PurgeOptions extends DeleteOptions {
   /** Also forget the records' message IDs, so that the records can be published again. */
   forgetIds?: boolean;
   /** The name must still belong to this stream, else STREAM_CHANGED. */
-  streamId?: Uint8Array;
+  streamId?: Uint8Array | string;
 }
 
 /** `what` makes the request from the fields that are not `EnsureOptions`. */

@@ -1,5 +1,5 @@
 // Ephemeral messages: topics, requests and replies. None is ever sent twice.
-import { type Data, EMPTY, Writer, encode, textOf } from "./codec.js";
+import { type Data, EMPTY, Writer, encode, textOf, bytesOf } from "./codec.js";
 import { Code, RailgunError, checkName, checkOptions, ignore, positive, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import { TOO_LONG } from "./jobs.js";
@@ -60,7 +60,7 @@ function checkTopic(topic: string): string {
 /** Checks what the server would drop without an answer. */
 function wireMessage(link: Link, topic: string, payload: Data, options: PostOptions) {
   if (topic !== "") checkTopic(topic);
-  if (payload === undefined) throw usage("the payload must be a string or bytes");
+  if (typeof payload !== "string") bytesOf(payload, "the payload");
   const { replyTopic } = options;
   const key = keyOf(options);
   const headers = wireHeaders(options);
@@ -117,7 +117,7 @@ export class TopicMessage extends Content {
   readonly #clock: ServerClock | undefined;
   #isAnswered = false;
   #signal: LazySignal | undefined;
-  #hasTimer = false;
+  #timer: ReturnType<typeof setTimeout> | undefined;
   #taken: { at: number; replied: (afterMs: number) => void } | undefined;
 
   /** @internal `clock` is that of the server that has delivered the message. */
@@ -156,16 +156,17 @@ export class TopicMessage extends Content {
    */
   get signal(): AbortSignal {
     const lazy = this.#signal ??= new LazySignal();
-    if (!this.#hasTimer) this.#abortAtDeadline(lazy);
+    if (this.#timer === undefined && !this.#isAnswered) this.#abortAtDeadline(lazy);
     return lazy.signal;
   }
 
   #abortAtDeadline(lazy: LazySignal): void {
     const leftMs = this.timeLeftMs;
-    this.#hasTimer = true;
     if (leftMs === 0) return lazy.abort("TimeoutError", EXPIRED);
     // The timer looks again, because it may be early, and the clock may have been corrected.
-    if (leftMs < Infinity) setTimeout(() => this.#abortAtDeadline(lazy), leftMs).unref?.();
+    if (leftMs === Infinity) return;
+    this.#timer = setTimeout(() => this.#abortAtDeadline(lazy), leftMs);
+    this.#timer.unref?.();
   }
 
   /** @internal The handler has passed the `timeoutMs` of `run`. */
@@ -201,6 +202,7 @@ export class TopicMessage extends Content {
     await post(this.#session, (link) => {
       const message = wireMessage(link, "", data, options);
       this.#isAnswered = true;
+      clearTimeout(this.#timer); // it would keep the request in memory until the deadline
       return { reply: { replyTo, message } };
     }, this.#session.lastLink);
   }

@@ -132,7 +132,9 @@ test("a consumer continues at its saved position, and is moved there only once",
   for (const message of await take(first, 3)) await message.ack({ sync: true });
   await first.close();
 
-  const second = await stream.consume({ group: "g", streamId, start: 2n });
+  const uuid = Buffer.from(streamId ?? []).toString("hex")
+    .replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  const second = await stream.consume({ group: "g", streamId: uuid, start: 2n });
   const again = await take(second, 2);
   assert.deepEqual(offsetsOf(again), [2, 3]);
   for (const message of again) await message.ack({ sync: true });

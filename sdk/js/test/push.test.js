@@ -114,3 +114,18 @@ test("each option of a receiver takes effect", async () => {
   const response = await post(() => {}, { maxBytes: 10, onError: (error) => errors.push(error) });
   assert.deepEqual([response.status, errors[0].codeName], [413, "TOO_LARGE"]);
 });
+
+test("a receiver leaves an answer alone that other code has sent", async (t) => {
+  let handled = false;
+  const receive = nodeReceiver(() => { handled = true; }, { secret });
+  const server = createServer((request, response) => {
+    receive(request, response);
+    response.writeHead(503).end();
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
+  const post = { method: "POST", body: BODY, headers: signed() };
+  assert.equal((await globalThis.fetch(`http://127.0.0.1:${port}/`, post)).status, 503);
+  await until(() => handled);
+});

@@ -187,3 +187,11 @@ test("clients spread over the given hosts, unless they ask for the listed order"
     assert.throws(() => parseLogin(text), { codeName: "USAGE" });
   }
 });
+
+test("a handler's result that is no payload is a failure", async (t) => {
+  const client = await clientFor(t, node.address, { onError() {} });
+  await client.respond("odd", ({ text }) => JSON.parse(text));
+  for (const text of ["{}", "7", "null"]) {
+    await assert.rejects(client.request("odd", text, LONG), { codeName: "RESPONDER_FAILED" });
+  }
+});

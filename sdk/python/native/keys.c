@@ -45,11 +45,13 @@ static PyObject *history(PyObject *Py_UNUSED(module), PyObject *arguments)
     struct rg_bytes key;
     unsigned long long count = 0;
     struct rg_records records = {0};
-    if (!PyArg_ParseTuple(arguments, "O!sOK", link_type, &link, &stream, &given, &count) ||
+    const uint8_t *stream_id = NULL;
+    if (!PyArg_ParseTuple(arguments, "O!sOKO&", link_type, &link, &stream, &given, &count,
+                          stream_id_from, &stream_id) ||
         !key_from(given, &key) || !link_enter(link)) {
         return NULL;
     }
-    int result = rg_history(link->client, stream, key, count, &records);
+    int result = rg_history(link->client, stream, stream_id, key, count, &records);
     if (result < 0) {
         link_leave();
         return fail(result);
@@ -107,11 +109,13 @@ static PyObject *append(PyObject *Py_UNUSED(module), PyObject *arguments)
     const struct rg_message *messages = NULL;
     size_t count = 0;
     struct rg_appended appended = {0};
-    if (PyArg_ParseTuple(arguments, "O!sOOK", link_type, &link, &stream, &given, &records,
-                         &if_offset) &&
+    const uint8_t *stream_id = NULL;
+    if (PyArg_ParseTuple(arguments, "O!sOOKO&", link_type, &link, &stream, &given, &records,
+                         &if_offset, stream_id_from, &stream_id) &&
         key_from(given, &key) && (messages = messages_from(&keep, records, &count)) != NULL &&
         link_enter(link)) {
-        int result = rg_append(link->client, stream, key, if_offset, messages, count, &appended);
+        int result =
+            rg_append(link->client, stream, stream_id, key, if_offset, messages, count, &appended);
         name_large_record(link->client, result, messages, count);
         uint64_t offset = rg_place_of(link->client, stream, appended.offset).offset;
         link_leave();

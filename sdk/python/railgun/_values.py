@@ -159,8 +159,10 @@ def ms_of(name: str, time: Seconds | None) -> int | None:
     return None if time is None else math.ceil(min(seconds_of(name, time), 1e15) * 1000)
 
 
-def timeout_of(name: str, time: Seconds) -> int:
+def timeout_of(name: str, time: Seconds | None) -> int:
     """For a timeout of librailgun, where 0 would mean its default."""
+    if time is None:
+        raise TypeError(f"{name} must be a number of seconds or a timedelta, not None")
     return min(ms_of(name, time) or 1, 2**31)
 
 
@@ -207,6 +209,8 @@ def bounds_of(offsets: int | range | None) -> dict[str, int]:
     """The first and the last offset. For None it gives neither, which librailgun takes for all."""
     if offsets is None:
         return {}
+    if isinstance(offsets, str):
+        raise TypeError(f"offsets are a number, a range, or None for all, not {offsets!r}")
     run = offsets if isinstance(offsets, range) else range(offsets, offsets + 1)
     if not run or run.step != 1 or run[-1] < 1:
         raise UsageError(USAGE, "offsets begin at 1, and must not be empty, nor have a step")

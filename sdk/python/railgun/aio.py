@@ -110,22 +110,27 @@ class Stream:
         return await session.result(await session.start(
             self.name, lambda: _native.publish_batch(session.link, self.name, batch)))
 
-    async def append(self, key: str | bytes, records: Records, *, if_offset: int) -> Offset:
+    async def append(self, key: str | bytes, records: Records, *, if_offset: int,
+                     stream_id: StreamId | None = None) -> Offset:
         """Stores the records under one key, all or none, if the key's newest record has the offset
-        `if_offset`; with 0, if the key has no record. Otherwise raises WrongOffsetError.
+        `if_offset`; with 0, if the key has no record or is deleted. Else raises WrongOffsetError.
+        With `stream_id`, raises STREAM_CHANGED if the name belongs to another stream.
 
         Returns the offset of the last record, which is the `if_offset` of the next append.
         In a commit, use `Append`."""
         session = self._session
         return await session.call(_native.append, session.link, self.name, key,
-                                  *appended_of(Append(key, records, if_offset=if_offset)))
+                                  *appended_of(Append(key, records, if_offset=if_offset)),
+                                  stream_id_of(stream_id))
 
-    async def history(self, key: str | bytes, last: int | None = None) -> list[Record]:
+    async def history(self, key: str | bytes, last: int | None = None, *,
+                      stream_id: StreamId | None = None) -> list[Record]:
         """Returns the records of a key, newest first: all, or at most `last`. Tombstones count."""
         if last is not None and not 0 < operator.index(last) < 2**64:
             raise UsageError(USAGE, "last is at least 1; for all records, use None")
         session = self._session
-        return await session.call(_native.history, session.link, self.name, key, int(last or 0))
+        return await session.call(_native.history, session.link, self.name, key, int(last or 0),
+                                  stream_id_of(stream_id))
 
     async def schedule(self, payload: Data, *, name: str | None = None,
                        after: Seconds | None = None, at: datetime | None = None,
@@ -303,6 +308,8 @@ class Stream:
         seconds_of("timeout", timeout)
         check_not_empty("group", group)
         work_ms = timeout_of("max_work", max_work) if max_work else 0
+        if start == 0 and stream_id is not None:  # a saved position before the first offset
+            start = 1
         _failures.carry_out()
         options = {"mode": choice_of("mode", mode, MODES), **start_of(start), "consumer": name,
                    "priority": priority, "prefetch_messages": 1 if prefetch == 0 else prefetch,

@@ -104,7 +104,9 @@ def test_a_saved_offset_is_refused_by_another_stream(client: Client, stream: Str
     stream.ensure_group("g")
     calls: list[Callable[[Any], object]] = [
         lambda id: stream.read(2, stream_id=id), lambda id: stream.seek_group("g", 2, stream_id=id),
-        lambda id: stream.consume("g", start=2, stream_id=id)]
+        lambda id: stream.consume("g", start=2, stream_id=id),
+        lambda id: stream.history("k", stream_id=id),
+        lambda id: stream.append("k", "x", if_offset=0, stream_id=id)]
     for call in calls:
         with pytest.raises(railgun.Error, match="STREAM_CHANGED"):
             call(saved)
@@ -118,10 +120,10 @@ def test_a_saved_offset_is_refused_by_another_stream(client: Client, stream: Str
 
 def test_a_consumer_continues_at_its_saved_offset(stream: Stream) -> None:
     stream.publish_batch(["a", "b", "c"])
-    for start in 2, 1, 3:
+    for start in 2, 1, 3, 0:
         with stream.consume("g", mode="exclusive", start=start, stream_id=stream.info().id) as it:
             message = take(it)
-            assert (message.offset, it.stream_id) == (start, stream.info().id)
+            assert (message.offset, it.stream_id) == (start or 1, stream.info().id)
             it.ack_sync(message)
 
 

@@ -31,6 +31,25 @@ TEST(a_consumer_resumes_at_its_saved_position_wherever_its_group_is)
     }
 }
 
+TEST(a_queue_keeps_the_records_that_a_saved_position_skips)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
+    struct rg_stream_info info;
+    node_expect(node, "$A stream ensure in --retention acked && seq 9 | $A pub in", OK);
+    EXPECT_OK(rg_stream_describe(client, "in", &info));
+    for (uint64_t saved = 1; saved <= 9; saved += 8) {
+        struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
+        EXPECT_OK(resume_at(client, "work", RG_MODE_SHARED, info.stream_id, saved, &consumer));
+        (void) stage_next(consumer, saved);
+        EXPECT_OK(rg_ack_sync(consumer, saved, saved));
+    }
+    node_expect(node,
+                "until test -z \"$($A read in --from 9)\"; do sleep 0.1; done 2>/dev/null; "
+                "test \"$($A read in | xargs)\" = '2 3 4 5 6 7 8'",
+                OK);
+}
+
 TEST(a_program_is_told_if_the_history_of_its_saved_position_is_gone)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();

@@ -20,7 +20,7 @@ static void expect_history(struct rg_client *client, uint64_t count, const char 
 {
     struct rg_records records CLOSED_BY(rg_records_free) = {0};
     LOCAL_BUF(text);
-    EXPECT_OK(rg_history(client, "events", ACCOUNT, count, &records));
+    EXPECT_OK(rg_history(client, "events", NULL, ACCOUNT, count, &records));
     for (size_t i = 0; i < records.count; i++) {
         struct rg_bytes payload = records.items[i]->payload;
         buf_printf(&text, "%.*s ", (int) payload.size, (const char *) payload.data);
@@ -56,23 +56,32 @@ TEST(an_append_stores_all_events_or_none_and_the_history_comes_newest_first)
     struct rg_appended appended;
     EXPECT_OK(rg_stream_ensure(client, "events", NULL, NULL));
     expect_history(client, 3, "");
-    EXPECT_OK(rg_append(client, "events", ACCOUNT, 0, events, 2, &appended));
+    EXPECT_OK(rg_append(client, "events", NULL, ACCOUNT, 0, events, 2, &appended));
     ck_assert(appended.offset == 2 && !appended.is_duplicate);
-    EXPECT_OK(rg_append(client, "events", (struct rg_bytes){"other", 5}, 0, events, 3, NULL));
-    EXPECT(rg_append(client, "events", ACCOUNT, 1, events, 3, &appended), RG_ERR_WRONG_OFFSET);
+    EXPECT_OK(rg_append(client, "events", NULL, (struct rg_bytes){"other", 5}, 0, events, 3, NULL));
+    EXPECT(rg_append(client, "events", NULL, ACCOUNT, 1, events, 3, &appended),
+           RG_ERR_WRONG_OFFSET);
     ck_assert_uint_eq(appended.offset, 2);
 
     events[2].id = (struct rg_bytes){"close-7", 7};
     for (unsigned attempt = 0; attempt < 2; attempt++) {
-        EXPECT_OK(rg_append(client, "events", ACCOUNT, 2, events + 2, 1, &appended));
+        EXPECT_OK(rg_append(client, "events", NULL, ACCOUNT, 2, events + 2, 1, &appended));
         ck_assert(appended.offset == 6 && appended.is_duplicate == (attempt == 1));
     }
+    EXPECT(rg_append(client, "events", NULL, ACCOUNT, 6, events + 1, 2, NULL),
+           RG_ERR_DUPLICATE_MISMATCH);
+    events[0].id = (struct rg_bytes){"twice", 5};
+    EXPECT(rg_append(client, "events", NULL, ACCOUNT, 6,
+                     (struct rg_message[]){events[0], events[0]}, 2, NULL),
+           RG_ERR_DUPLICATE_MISMATCH);
+    EXPECT(rg_append(client, "events", (uint8_t[16]){1}, ACCOUNT, 6, events, 1, NULL),
+           RG_ERR_STREAM_CHANGED);
     expect_history(client, 2, "closed paid ");
     expect_history(client, 0, "closed paid opened ");
     expect_history(client, 100, "closed paid opened ");
 
     events[0].key = (struct rg_bytes){"other", 5};
-    EXPECT(rg_append(client, "events", ACCOUNT, 6, events, 1, NULL), RG_ERR_USAGE);
+    EXPECT(rg_append(client, "events", NULL, ACCOUNT, 6, events, 1, NULL), RG_ERR_USAGE);
     const struct rg_header condition = rg_with_if_offset(&appended.offset);
     EXPECT(rg_publish_batch(client, "events",
                             &(struct rg_message){.headers = &condition, .header_count = 1}, 1, NULL,
@@ -89,7 +98,7 @@ TEST(a_commit_happens_only_if_the_condition_of_its_append_holds)
     struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) =
         stage_join(client, "stage", RG_MODE_SHARED);
     struct rg_record input = stage_next(consumer, 1);
-    EXPECT_OK(commit_events(consumer, &input, 0, ""));
+    EXPECT_OK(commit_events(consumer, &input, RG_ABSENT, ""));
 
     stage_fill(client, 2, 2);
     input = stage_next(consumer, 2);
@@ -101,6 +110,22 @@ TEST(a_commit_happens_only_if_the_condition_of_its_append_holds)
     expect_history(client, 0, "fee 2 fee 1 ");
     stage_expect(client, "out", 2, 1, true);
     ck_assert_uint_eq(lag_of(client), 0);
+}
+
+TEST(a_commit_appends_all_its_events_although_one_id_is_known)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
+    node_expect(node,
+                "$A stream ensure out && $A stream ensure events --dedup optional && "
+                "$A pub events 1 --key account.7 --id first",
+                OK);
+    stage_fill(client, 1, 1);
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) =
+        stage_join(client, "stage", RG_MODE_SHARED);
+    struct rg_record input = stage_next(consumer, 1);
+    EXPECT_OK(commit_events(consumer, &input, 1, "first"));
+    expect_history(client, 0, "fee 1 1 ");
 }
 
 TEST_WITHIN(an_append_that_waits_outlasts_its_worker_and_logd_and_happens_once, 120)
