@@ -23,6 +23,7 @@ static void answers_free(struct errand_answer *answers, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         buf_release(&answers[i].body);
+        buf_release(&answers[i].batch);
     }
     mem_free(answers);
 }
@@ -31,11 +32,11 @@ static void on_answer(struct job *job, uint32_t number, const struct frame_view 
                       const struct slice *batch)
 {
     struct errand_answer *answer = &((struct errand_job *) job)->awaited[number];
-    (void) batch;
     answer->type = frame->field;
     answer->error =
         frame->field == RAILGUN__FRAME__BODY_ERROR ? -(int) error_view(frame->body).code : 0;
     buf_set(&answer->body, frame->body);
+    buf_set(&answer->batch, batch->bytes);
 }
 
 static void on_done(struct job *job)
@@ -94,6 +95,13 @@ void errand_ask(struct errand *self, size_t tag, uint32_t type, struct span body
     MEM_GROW(job->awaited, job->count, job->capacity, 4);
     job->awaited[job->count] = (struct errand_answer){.tag = tag};
     job_ask(&job->job, (uint32_t) job->count++, 0, type, body, 0);
+}
+
+void errand_ask_as_server(struct errand *self, uint32_t type, struct span body)
+{
+    self->job->job.sender = JOB_OF_SERVER;
+    errand_ask(self, 0, type, body);
+    self->job->job.sender = JOB_OF_ERRAND;
 }
 
 void errand_then(struct errand *self, errand_step_fn *next)

@@ -19,6 +19,7 @@
 #include "frontd/stream/partitions/partitions.h"
 #include "frontd/topics/responses/responses.h"
 #include "frontd/rgp/admin.h"
+#include "frontd/rgp/dead_copies.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/rgp/kinds.h"
 #include "frontd/topics/routers/routers.h"
@@ -241,6 +242,8 @@ int session_take(struct session *self, const struct frame_view *view, struct pay
     }
     if (result == 0 && kind->has_scope) {
         result = admin_take(self, view);
+    } else if (result == 0 && view->field == BODY(REMOVE)) {
+        result = dead_copies_take(self, view);
     }
     if (result != 0) {
         return result;

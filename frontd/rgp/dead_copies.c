@@ -1,0 +1,331 @@
+/* dead_copies: see the header. Owns the offsets that it has found. Must never remove the copy of
+ * another stream's record, because streams may share a dead-letter stream. */
+#include "frontd/rgp/dead_copies.h"
+
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/ranges.h"
+#include "common/base/str.h"
+#include "common/wire/batch.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+
+#include "frontd/catalog/catalog.h"
+#include "frontd/rgp/errand.h"
+
+#define BODY(name) RAILGUN__FRAME__BODY_##name
+
+enum { RANGES_AT_ONCE = 10000 };
+
+struct removal {
+    struct errand errand;
+    struct buf request; /* the client's Remove */
+    struct buf answer;  /* the stream's RemoveOk */
+    struct buf stream;
+    struct uuid stream_id;
+    uint64_t before; /* with a key or filter: only records below this offset are removed */
+    /* Of the group whose turn it is: */
+    struct buf group;
+    struct buf dlq;
+    struct ranges *originals; /* offsets in the stream that may be dead letters to drop */
+    struct ranges *copies;    /* offsets in the dead-letter stream that are to be removed */
+    struct ranges *letters;   /* offsets in the stream that are to be dropped */
+};
+
+static errand_step_fn next_group;
+
+static struct removal *removal_of(struct errand *errand)
+{
+    return (struct removal *) errand;
+}
+
+static struct remove_view request_of(const struct removal *self)
+{
+    return remove_view(buf_span(&self->request));
+}
+
+static struct span answer_of(const struct removal *self)
+{
+    return buf_span(&self->errand.answers[0].body);
+}
+
+/* If the last step has failed, tell the client and return true. */
+static bool has_failed(struct removal *self)
+{
+    struct errand *errand = &self->errand;
+    int error = errand->answer_count != 0 ? errand->answers[0].error : 0;
+    if (error != 0) { /* only TIMEOUT says that a part may be done */
+        errand_fail(errand, ERR_TIMEOUT,
+                    STR_FORMAT(300,
+                               "the records are removed, but not all their dead letters (%s): "
+                               "repeat the request",
+                               err_text(error)));
+    }
+    return error != 0;
+}
+
+/* Returns the stream's next group after `after` that has a dead-letter stream, or NULL. The relay
+ * of AMQP does not count: it has messages for other queues. */
+static const struct catalog_group *group_after(struct session *session, struct span stream,
+                                               struct span after, struct span *ret_dlq)
+{
+    const struct catalog_group *group;
+    while ((group = catalog_next_group(session->frontd->catalog, session->namespace_, stream, after,
+                                       stream, span_of(""))) != NULL) {
+        *ret_dlq = dlq_spec_view(group_spec_view(group->spec).dlq).stream;
+        if (ret_dlq->size != 0 && ret_dlq->data[0] != '_') {
+            return group;
+        }
+        after = group->name;
+    }
+    return NULL;
+}
+
+/* --- removing --- */
+
+/* Move the lowest ranges into a request. */
+static void take_ranges(struct ranges *ranges, uint32_t field, struct buf *out)
+{
+    struct range run;
+    for (size_t i = 0; i < RANGES_AT_ONCE && ranges_lowest(ranges, &run); i++) {
+        size_t begin = pb_begin(out, field);
+        VIEW_WRITE(out, offset_range, .first = run.first, .last = run.last);
+        pb_end(out, begin);
+        (void) ranges_clear_range(ranges, run.first, run.last);
+    }
+}
+
+static void remove_some(struct errand *errand)
+{
+    struct removal *self = removal_of(errand);
+    LOCAL_BUF(body);
+    if (has_failed(self)) {
+        return;
+    }
+    if (ranges_count(self->copies) != 0) {
+        VIEW_WRITE(&body, remove, .stream = buf_span(&self->dlq));
+        take_ranges(self->copies, REMOVE__RANGES, &body);
+        errand_ask_as_server(errand, BODY(REMOVE), buf_span(&body));
+    } else if (ranges_count(self->letters) != 0) {
+        VIEW_WRITE(&body, dead_letters, .stream = buf_span(&self->stream),
+                   .group = buf_span(&self->group), .op = RAILGUN__DEAD_LETTERS__OP__DROP,
+                   .stream_id = uuid_span(&self->stream_id));
+        take_ranges(self->letters, DEAD_LETTERS__RANGES, &body);
+        errand_ask_as_server(errand, BODY(DEAD_LETTERS), buf_span(&body));
+    }
+    errand_then(errand, body.size != 0 ? remove_some : next_group);
+}
+
+/* --- the group's list --- */
+
+static errand_step_fn on_letters;
+
+/* Ask for the dead letters that may be among the originals from `from` on. */
+static void ask_letters(struct removal *self, uint64_t from)
+{
+    struct range next;
+    LOCAL_BUF(body);
+    if (!ranges_find_from(self->originals, from, &next)) {
+        errand_then(&self->errand, remove_some);
+        return;
+    }
+    VIEW_WRITE(&body, dead_letters, .stream = buf_span(&self->stream),
+               .group = buf_span(&self->group), .op = RAILGUN__DEAD_LETTERS__OP__LIST,
+               .after = max_u64(from, next.first) - 1, .stream_id = uuid_span(&self->stream_id));
+    errand_ask_as_server(&self->errand, BODY(DEAD_LETTERS), buf_span(&body));
+    errand_then(&self->errand, on_letters);
+}
+
+static void on_letters(struct errand *errand)
+{
+    struct removal *self = removal_of(errand);
+    if (has_failed(self)) {
+        return;
+    }
+    struct dead_letters_ok_view page = dead_letters_ok_view(answer_of(self));
+    bool is_by_offsets = request_of(self).ranges.count != 0;
+    uint64_t last = 0;
+    struct range found;
+    VIEW_EACH (dead_letter, letter, page.items) {
+        bool has_copy = letter.dlq_offset != 0 && !letter.has_dlq_stream;
+        last = letter.offset;
+        if (!ranges_find(self->originals, letter.offset, &found)) {
+            continue;
+        }
+        if (is_by_offsets && has_copy) {
+            ranges_set(self->copies, letter.dlq_offset, letter.dlq_offset, 0);
+        }
+        /* A copy that was found by its key may be from an earlier stream of this name. */
+        if (is_by_offsets || (has_copy && ranges_find(self->copies, letter.dlq_offset, &found))) {
+            ranges_set(self->letters, letter.offset, letter.offset, 0);
+        }
+    }
+    ask_letters(self, page.more ? last + 1 : UINT64_MAX);
+}
+
+/* --- searching by key --- */
+
+/* Read the records of `stream` that have the request's key or filter. `from` 0: from the first. */
+static void ask_matches(struct removal *self, const struct buf *stream, uint64_t from,
+                        errand_step_fn *next)
+{
+    struct remove_view request = request_of(self);
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, read, .stream = buf_span(stream), .key = request.key,
+               .filter = request.filter, .takes_skips = true,
+               WITH_MESSAGE(start, start, .offset = from));
+    errand_ask_as_server(&self->errand, BODY(READ), buf_span(&body));
+    errand_then(&self->errand, next);
+}
+
+/* Returns the offset of the record that this one is a copy of; 0: it is not from this group. */
+static uint64_t original_of(const struct removal *self, const struct batch_record *copy)
+{
+    unsigned equal_names = 0;
+    uint64_t offset = 0;
+    struct span name;
+    struct span value;
+    for (struct span rest = copy->raw; batch_header_next(&rest, &name, &value) == 1;) {
+        equal_names += span_is(name, "rg-dlq-stream") && span_equal(value, buf_span(&self->stream));
+        equal_names += span_is(name, "rg-dlq-group") && span_equal(value, buf_span(&self->group));
+        if (span_is(name, "rg-dlq-offset") && str_to_u64(value, &offset) != 0) {
+            return 0;
+        }
+    }
+    return equal_names == 2 ? offset : 0;
+}
+
+static void on_copies(struct errand *errand)
+{
+    struct removal *self = removal_of(errand);
+    if (has_failed(self)) {
+        return;
+    }
+    struct read_ok_view page = read_ok_view(answer_of(self));
+    struct span rest = buf_span(&errand->answers[0].batch);
+    uint64_t at = page.base_offset;
+    for (struct batch_record copy; batch_next(&rest, &copy) == 1; at++) {
+        uint64_t skip = 0;
+        at += view_next_number(&page.skips, &skip) ? skip : 0;
+        uint64_t original = original_of(self, &copy);
+        if (original != 0 && original < self->before) {
+            ranges_set(self->originals, original, original, 0);
+            ranges_set(self->copies, at, at, 0);
+        }
+    }
+    if (page.next_offset < page.end_offset) {
+        ask_matches(self, &self->dlq, page.next_offset, on_copies);
+    } else {
+        ask_letters(self, 1);
+    }
+}
+
+/* With `keep`, the removed records are those before the oldest match that is left. */
+static void on_kept(struct errand *errand)
+{
+    struct removal *self = removal_of(errand);
+    if (has_failed(self)) {
+        return;
+    }
+    struct read_ok_view page = read_ok_view(answer_of(self));
+    if (page.count == 0 && page.next_offset < page.end_offset) {
+        ask_matches(self, &self->stream, page.next_offset, on_kept);
+        return;
+    }
+    self->before = min_u64(self->before, page.count != 0 ? page.base_offset : 0);
+    errand_then(errand, next_group);
+}
+
+/* --- the request --- */
+
+static void next_group(struct errand *errand)
+{
+    struct removal *self = removal_of(errand);
+    struct remove_view request = request_of(self);
+    struct span dlq;
+    const struct catalog_group *group =
+        group_after(errand->session, buf_span(&self->stream), buf_span(&self->group), &dlq);
+    if (group == NULL) {
+        errand_reply(errand, BODY(REMOVE_OK), buf_span(&self->answer));
+        return;
+    }
+    buf_set(&self->group, group->name);
+    buf_set(&self->dlq, dlq);
+    ranges_clear(self->originals);
+    VIEW_EACH (offset_range, range, request.ranges) {
+        ranges_set(self->originals, range.first, range.last, 0); /* logd has checked them */
+    }
+    if (session_stream(errand->session, dlq) == NULL) {
+        errand_then(errand, next_group);
+    } else if (request.ranges.count != 0) {
+        ask_letters(self, 1);
+    } else {
+        ask_matches(self, &self->dlq, 0, on_copies);
+    }
+}
+
+static void on_removed(struct errand *errand)
+{
+    struct removal *self = removal_of(errand);
+    const struct errand_answer *answer = &errand->answers[0];
+    if (answer->error != 0 || remove_ok_view(answer_of(self)).resume.size != 0) {
+        errand_reply(errand, answer->type, answer_of(self));
+        return;
+    }
+    buf_set(&self->answer, answer_of(self));
+    if (request_of(self).keep != 0) {
+        ask_matches(self, &self->stream, 0, on_kept);
+    } else {
+        errand_then(errand, next_group);
+    }
+}
+
+static void remove_records(struct errand *errand)
+{
+    errand_ask(errand, 0, BODY(REMOVE), buf_span(&removal_of(errand)->request));
+    errand_then(errand, on_removed);
+}
+
+static void release(struct errand *errand)
+{
+    struct removal *self = removal_of(errand);
+    buf_release(&self->request);
+    buf_release(&self->answer);
+    buf_release(&self->stream);
+    buf_release(&self->group);
+    buf_release(&self->dlq);
+    ranges_destroy(&self->originals);
+    ranges_destroy(&self->copies);
+    ranges_destroy(&self->letters);
+}
+
+int dead_copies_take(struct session *session, const struct frame_view *view)
+{
+    struct remove_view request;
+    struct span dlq;
+    /* JetStream's gateway removes its own copies. The usual handler refuses a malformed request. */
+    if (session->is_on_errand || session->is_own_frame || session->has_marked_corrs ||
+        remove_view_check(view->body, &request) != 0) {
+        return 0;
+    }
+    const struct catalog_stream *stream = session_stream(session, request.stream);
+    if (stream == NULL || group_after(session, stream->name, span_of(""), &dlq) == NULL) {
+        return 0;
+    }
+    struct removal *self = MEM_NEW(struct removal);
+    *self = (struct removal){.stream_id = stream->id,
+                             .before = request.has_before ? request.before : UINT64_MAX,
+                             .originals = ranges_new(),
+                             .copies = ranges_new(),
+                             .letters = ranges_new()};
+    buf_set(&self->request, view->body);
+    buf_set(&self->stream, stream->name);
+    int result = errand_begin(&self->errand, session, view, remove_records, release);
+    if (result != 0) {
+        release(&self->errand);
+        mem_free(self);
+        return result;
+    }
+    return FRAME_ANSWERED;
+}

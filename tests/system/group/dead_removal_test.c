@@ -1,0 +1,45 @@
+/* A removal of records also removes their dead letters, and only theirs. */
+#include "tests/system/lib/ctl.h"
+
+#include "common/base/str.h"
+
+/* The stream `jobs` has ann:1, bob:2, ann:3 and ann:4. Its two groups, and a group of the stream
+ * `other`, have rejected them all into one stream. Then a user who may manage only `jobs` removes. */
+static void expect_after(const char *settings, const char *removal, const char *left)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(
+        node,
+        STR_FORMAT(
+            2000,
+            "set -e; is() { got=$(eval \"$2\" | xargs); test \"$got\" = \"$1\" || "
+            "{ echo \"$2: $got\" >&2; exit 1; }; }; "
+            "$A stream ensure jobs %s; $A stream ensure other; "
+            "for at in 'jobs a' 'jobs b' 'other a'; do $A group ensure $at --dlq dead; done; "
+            "for s in jobs other; do printf 'ann:1\\nbob:2\\nann:3\\nann:4\\n' | $A pub $s -K :; "
+            "done; "
+            "for at in 'jobs -g a' 'jobs -g b' 'other -g a'; do $A consume $at -n 4 --reject; "
+            "done; "
+            "until test $($A dlq ls -o json | grep -o dlq_offset | wc -l) = 12; do sleep 0.1; "
+            "done; "
+            "narrow=$($A user add narrow --rule 'allow manage,sub stream:jobs'); "
+            "RAILGUN_SERVER=$narrow ${A%%%% *} stream remove jobs %s --yes jobs; "
+            "is \"$(echo %s %s 1 2 3 4 | xargs -n 1 | sort | xargs)\" '$A read dead | sort'; "
+            "for g in a b; do $A dlq replay jobs $g --all; "
+            "is '%s' \"$A consume jobs -g $g -n $(echo %s | wc -w)\"; "
+            "$A group info jobs $g -o json | grep -q '\"lag\": 0'; done",
+            settings, removal, left, left, left, left),
+        OK);
+}
+
+TEST_WITHIN(a_removal_by_key_takes_the_dead_letters_of_records_that_have_left_their_queue, 120)
+{
+    expect_after("--retention acked", "--key ann", "2");
+}
+
+TEST_WITHIN(a_removal_takes_the_dead_letters_of_exactly_its_records, 240)
+{
+    expect_after("", "--offsets 2-3", "1 4");
+    expect_after("", "--filter 'ann.#' --before 4", "2 4");
+    expect_after("", "--key ann --keep 2", "2 3 4");
+}
