@@ -16,20 +16,22 @@
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
-enum { RANGES_AT_ONCE = 10000 };
+enum { RANGES_AT_ONCE = 4000 }; /* a frame may have 4,096 repeated elements */
 
 struct removal {
     struct errand errand;
     struct buf request; /* the client's Remove */
-    struct buf answer;  /* the stream's RemoveOk */
     struct buf stream;
     struct uuid stream_id;
-    uint64_t before; /* with a key or filter: only records below this offset are removed */
+    uint64_t removed;      /* records, or dead letters of one group if those are more */
+    struct ranges *chosen; /* offsets in the stream to which the request may apply */
+    uint64_t kept;         /* with `keep`: the matches that are left */
     /* Of the group whose turn it is: */
     struct buf group;
     struct buf dlq;
     struct ranges *originals; /* offsets in the stream that may be dead letters to drop */
-    struct ranges *copies;    /* offsets in the dead-letter stream that are to be removed */
+    struct ranges *found;     /* offsets in the dead-letter stream of the copies that match */
+    struct ranges *copies;    /* those of them that are known to be from this stream */
     struct ranges *letters;   /* offsets in the stream that are to be dropped */
 };
 
@@ -59,7 +61,7 @@ static bool has_failed(struct removal *self)
         errand_fail(errand, ERR_TIMEOUT,
                     STR_FORMAT(300,
                                "the records are removed, but not all their dead letters (%s): "
-                               "repeat the request",
+                               "mend that, and repeat the request",
                                err_text(error)));
     }
     return error != 0;
@@ -80,6 +82,13 @@ static const struct catalog_group *group_after(struct session *session, struct s
         after = group->name;
     }
     return NULL;
+}
+
+static void finish(struct removal *self)
+{
+    LOCAL_BUF(body);
+    errand_reply(&self->errand, BODY(REMOVE_OK),
+                 VIEW_WRITE(&body, remove_ok, WITH(removed, self->removed)));
 }
 
 /* --- removing --- */
@@ -127,6 +136,7 @@ static void ask_letters(struct removal *self, uint64_t from)
     struct range next;
     LOCAL_BUF(body);
     if (!ranges_find_from(self->originals, from, &next)) {
+        self->removed = max_u64(self->removed, ranges_total(self->letters));
         errand_then(&self->errand, remove_some);
         return;
     }
@@ -146,27 +156,24 @@ static void on_letters(struct errand *errand)
     struct dead_letters_ok_view page = dead_letters_ok_view(answer_of(self));
     bool is_by_offsets = request_of(self).ranges.count != 0;
     uint64_t last = 0;
-    struct range found;
+    struct range run;
     VIEW_EACH (dead_letter, letter, page.items) {
-        bool has_copy = letter.dlq_offset != 0 && !letter.has_dlq_stream;
-        last = letter.offset;
-        if (!ranges_find(self->originals, letter.offset, &found)) {
-            continue;
-        }
-        if (is_by_offsets && has_copy) {
+        bool is_found = !letter.has_dlq_stream && ranges_find(self->found, letter.dlq_offset, &run);
+        if (is_found) { /* after a restore, only the list shows that a copy is from this stream */
             ranges_set(self->copies, letter.dlq_offset, letter.dlq_offset, 0);
         }
-        /* A copy that was found by its key may be from an earlier stream of this name. */
-        if (is_by_offsets || (has_copy && ranges_find(self->copies, letter.dlq_offset, &found))) {
+        if (is_found || (is_by_offsets && ranges_find(self->chosen, letter.offset, &run))) {
             ranges_set(self->letters, letter.offset, letter.offset, 0);
         }
+        last = letter.offset;
     }
     ask_letters(self, page.more ? last + 1 : UINT64_MAX);
 }
 
-/* --- searching by key --- */
+/* --- searching for copies --- */
 
-/* Read the records of `stream` that have the request's key or filter. `from` 0: from the first. */
+/* Read the records of `stream` that have the request's key or filter, if it has one. `from` 0: from
+ * the first. */
 static void ask_matches(struct removal *self, const struct buf *stream, uint64_t from,
                         errand_step_fn *next)
 {
@@ -196,6 +203,12 @@ static uint64_t original_of(const struct removal *self, const struct batch_recor
     return equal_names == 2 ? offset : 0;
 }
 
+/* An earlier stream may have had this name. But the ID of a copy begins with that of its stream. */
+static bool has_our_id(const struct removal *self, const struct batch_record *copy)
+{
+    return span_begins_with(copy->id, span_of(UUID_TEXT(&self->stream_id)));
+}
+
 static void on_copies(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
@@ -209,8 +222,12 @@ static void on_copies(struct errand *errand)
         uint64_t skip = 0;
         at += view_next_number(&page.skips, &skip) ? skip : 0;
         uint64_t original = original_of(self, &copy);
-        if (original != 0 && original < self->before) {
-            ranges_set(self->originals, original, original, 0);
+        if (!ranges_find(self->chosen, original, &(struct range){0})) {
+            continue;
+        }
+        ranges_set(self->originals, original, original, 0);
+        ranges_set(self->found, at, at, 0);
+        if (has_our_id(self, &copy)) {
             ranges_set(self->copies, at, at, 0);
         }
     }
@@ -221,7 +238,7 @@ static void on_copies(struct errand *errand)
     }
 }
 
-/* With `keep`, the removed records are those before the oldest match that is left. */
+/* With `keep`, the request applies only to what is older than so many matches that are left. */
 static void on_kept(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
@@ -229,12 +246,17 @@ static void on_kept(struct errand *errand)
         return;
     }
     struct read_ok_view page = read_ok_view(answer_of(self));
-    if (page.count == 0 && page.next_offset < page.end_offset) {
-        ask_matches(self, &self->stream, page.next_offset, on_kept);
-        return;
+    if (self->kept == 0 && page.count != 0) {
+        (void) ranges_clear_range(self->chosen, page.base_offset, INT64_MAX);
     }
-    self->before = min_u64(self->before, page.count != 0 ? page.base_offset : 0);
-    errand_then(errand, next_group);
+    self->kept += page.count;
+    if (self->kept >= request_of(self).keep) {
+        errand_then(errand, next_group);
+    } else if (page.next_offset < page.end_offset) {
+        ask_matches(self, &self->stream, page.next_offset, on_kept);
+    } else {
+        finish(self);
+    }
 }
 
 /* --- the request --- */
@@ -242,26 +264,26 @@ static void on_kept(struct errand *errand)
 static void next_group(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
-    struct remove_view request = request_of(self);
     struct span dlq;
     const struct catalog_group *group =
         group_after(errand->session, buf_span(&self->stream), buf_span(&self->group), &dlq);
     if (group == NULL) {
-        errand_reply(errand, BODY(REMOVE_OK), buf_span(&self->answer));
+        finish(self);
         return;
     }
     buf_set(&self->group, group->name);
     buf_set(&self->dlq, dlq);
+    ranges_clear(self->found);
     ranges_clear(self->originals);
-    VIEW_EACH (offset_range, range, request.ranges) {
-        ranges_set(self->originals, range.first, range.last, 0); /* logd has checked them */
+    if (request_of(self).ranges.count != 0) { /* also dead letters whose copy is elsewhere */
+        RANGE_EACH (run, self->chosen) {
+            ranges_set(self->originals, run.first, run.last, 0);
+        }
     }
-    if (session_stream(errand->session, dlq) == NULL) {
-        errand_then(errand, next_group);
-    } else if (request.ranges.count != 0) {
-        ask_letters(self, 1);
-    } else {
+    if (session_stream(errand->session, dlq) != NULL) {
         ask_matches(self, &self->dlq, 0, on_copies);
+    } else {
+        ask_letters(self, 1);
     }
 }
 
@@ -273,8 +295,16 @@ static void on_removed(struct errand *errand)
         errand_reply(errand, answer->type, answer_of(self));
         return;
     }
-    buf_set(&self->answer, answer_of(self));
-    if (request_of(self).keep != 0) {
+    struct remove_view request = request_of(self); /* logd has checked it */
+    uint64_t before = request.has_before ? min_u64(request.before, INT64_MAX) : INT64_MAX;
+    self->removed = remove_ok_view(answer_of(self)).removed;
+    if (request.ranges.count == 0 && before > 1) {
+        ranges_set(self->chosen, 1, before - 1, 0);
+    }
+    VIEW_EACH (offset_range, range, request.ranges) {
+        ranges_set(self->chosen, range.first, range.last, 0);
+    }
+    if (request.keep != 0) {
         ask_matches(self, &self->stream, 0, on_kept);
     } else {
         errand_then(errand, next_group);
@@ -291,11 +321,12 @@ static void release(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
     buf_release(&self->request);
-    buf_release(&self->answer);
     buf_release(&self->stream);
     buf_release(&self->group);
     buf_release(&self->dlq);
     ranges_destroy(&self->originals);
+    ranges_destroy(&self->chosen);
+    ranges_destroy(&self->found);
     ranges_destroy(&self->copies);
     ranges_destroy(&self->letters);
 }
@@ -315,7 +346,8 @@ int dead_copies_take(struct session *session, const struct frame_view *view)
     }
     struct removal *self = MEM_NEW(struct removal);
     *self = (struct removal){.stream_id = stream->id,
-                             .before = request.has_before ? request.before : UINT64_MAX,
+                             .chosen = ranges_new(),
+                             .found = ranges_new(),
                              .originals = ranges_new(),
                              .copies = ranges_new(),
                              .letters = ranges_new()};

@@ -4,7 +4,9 @@ import { type Data, Writer, encodeFrame } from "./codec.js";
 import { Code, RailgunError, errorOf, positive, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
-import { type NewRecord, type RecordOptions, checkStreamId, encodeRecord, idOf } from "./records.js";
+import {
+  type NewRecord, type RecordOptions, checkStreamId, encodeRecord, idOf,
+} from "./records.js";
 import type { Part, Session } from "./session.js";
 
 /** Conditions of a publish. If one does not hold, nothing is stored. */

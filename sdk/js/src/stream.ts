@@ -280,7 +280,7 @@ export class Stream {
    */
   async revoke(name: string, options: Abortable = {}): Promise<number> {
     let missing: RailgunError | undefined;
-    let runOnItsWay = false, removed = 0;
+    let runOnItsWay: boolean, removed = 0;
     try {
       ({ runOnItsWay } = await this.cancel(name, options));
     } catch (error) {

@@ -1,5 +1,6 @@
 // Event sourcing: appends, a key's history, saved positions, and steering a group.
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import {
   all, clientFor, offsetsOf, proxyTo, scriptedServer, startNode, take, until,

@@ -1,1 +1,2 @@
+# shellcheck shell=bash
 # skip: examples/shop.py -> it needs the Python library; tests/sdk/shop_example.py runs it

@@ -43,3 +43,22 @@ TEST_WITHIN(a_removal_takes_the_dead_letters_of_exactly_its_records, 240)
     expect_after("", "--filter 'ann.#' --before 4", "2 4");
     expect_after("", "--key ann --keep 2", "2 3 4");
 }
+
+TEST_WITHIN(a_removal_takes_many_dead_letters_but_none_of_an_earlier_stream, 240)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(node,
+                "set -e; reject() { $A stream ensure jobs --retention acked; "
+                "$A group ensure jobs a --dlq dead; "
+                "seq $1 | sed 's/.*/ann:x\\nbob:x/' | $A pub jobs -K :; "
+                "$A consume jobs -g a -n $(($1 * 2)) --reject > /dev/null; "
+                "until test $($A read dead | wc -l) = $2; do sleep 0.1; done; }; "
+                "reject 1 2; $A stream delete jobs --yes jobs; reject 5000 10002; "
+                "until test -z \"$($A read jobs -n 1)\"; do sleep 0.1; done; "
+                "$A stream remove jobs --key ann --keep 1 --yes jobs; "
+                "test $($A read dead --key ann | wc -l) = 5001; "
+                "$A stream remove jobs --key ann --yes jobs; "
+                "test $($A read dead --key ann | wc -l) = 1; "
+                "test $($A read dead --key bob | wc -l) = 5001",
+                OK);
+}
