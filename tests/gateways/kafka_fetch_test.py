@@ -307,6 +307,7 @@ def test_pages_for_a_hung_frontd_are_limited_and_stop_nobody_else(node: Node) ->
         for i, reader in enumerate(readers):
             reader.request("GET", f"/v1/streams/pages/records?from={i % 20 + 1}&limit=1")
         wait_for(lambda: metric(node, "frontd", "bus_requests_total") >= sent + len(readers))
+        node.adminctl("user", "ls")  # frontd's I/O thread sends this after the queued reads
         node.kill("frontd", signal.SIGSTOP)
         node.kill("logd", signal.SIGCONT)
         try:

@@ -84,8 +84,9 @@ def ends() -> None:
                           ("to=99", "12345678"), ("to=latest", "12345678"), ("to=-6", "12"),
                           (f"to=@{fourth:%Y-%m-%dT%H:%M:%S.%fZ}", "123"), ("to=5&key=a", "13"),
                           ("to=7&limit=2&filter=b", "24"), ("from=9&to=9&wait=5m", ""),
-                          ("from=6&to=8&key=a&wait=5m", ""), ("to=8&last_per_key", "5")):
+                          ("from=6&to=8&key=a&wait=5m", "")):
         assert read(query) == wanted, query
+    ask("GET", f"{RECORDS}?to=8&last_per_key").problem(400, "BAD_REQUEST")
     for query in "to=5", "to=5&key=a":
         assert ask("GET", f"{RECORDS}?{query}").headers["Railgun-Next-Offset"] == "5"
     following = Wire().follow(f"{RECORDS}?from=8&to=10")
