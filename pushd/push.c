@@ -226,8 +226,10 @@ static void follow_epoch(struct push *self)
                 (self->must_report || self->has_lost_report) && epoch == self->last_epoch + 1;
             self->last_epoch = epoch;
         }
+        if (epoch != self->epoch + 1) { /* after a mere seek, the receiver's position still holds */
+            self->next = 0;
+        }
         self->epoch = epoch;
-        self->next = 0;
         self->witness = (struct witness){0};
         self->has_recalled = false;
         probe_later(self);
