@@ -112,6 +112,10 @@ static int message_fields(struct span raw, struct es_message *message, uint64_t 
     int result = 0;
 
     for (struct span rest = raw; (result = pb_next(&raw, &field)) == 1; rest = raw) {
+        if ((field.number == ES_MESSAGE__TIMEOUT_MS && field.type != PB_VARINT) ||
+            (field.number == ES_MESSAGE__DUE_MS && field.type != PB_FIXED64)) {
+            return ERR_PROTOCOL; /* a subscriber could not decode the message */
+        }
         if (field.number > ES_MESSAGE__REPLY_TO) {
             continue;
         }

@@ -151,7 +151,7 @@ static int return_step(struct session *session, const struct frame_view *view,
 static void return_late(struct session *session, const struct frame_view *view)
 {
     struct responses *responses = session->frontd->responses;
-    struct es_limits limits = es_limits_default();
+    struct es_limits limits = es_limits_accepted();
     struct es_return frame;
     struct es_message message;
     if (session->is_dead) {

@@ -93,7 +93,7 @@ void run_release(struct run *run)
 
 static void client_give(struct client *client, struct span run)
 {
-    struct es_limits limits = es_limits_default();
+    struct es_limits limits = es_limits_accepted(); /* the deadline comes on top of the limit */
     struct es_message message;
     struct given_message *given = MEM_NEW(struct given_message);
     ck_assert_int_eq(es_next(&run, &limits, &message), 1);
