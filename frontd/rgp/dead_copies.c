@@ -23,7 +23,7 @@ struct removal {
     struct buf request; /* the client's Remove */
     struct buf stream;
     struct uuid stream_id;
-    uint64_t removed;      /* records, or dead letters of one group if those are more */
+    uint64_t removed;      /* the count of records, or of one group's dead letters if higher */
     struct ranges *chosen; /* offsets in the stream to which the request may apply */
     uint64_t kept;         /* with `keep`: the matches that are left */
     /* Of the group whose turn it is: */

@@ -290,7 +290,8 @@ static uint32_t forward_run(struct frontd *frontd, const struct es_block_view *b
     return receivers;
 }
 
-/* Clients know only the clock of their own frontd, so the request needs its deadline anew. */
+/* Pass on a request from another frontd, with its deadline converted to this frontd's clock.
+ * Clients know only the clock of their own frontd. */
 static uint32_t forward_request(struct frontd *frontd, const struct es_block_view *block,
                                 struct run *run)
 {

@@ -4,7 +4,8 @@
 #include "common/base/str.h"
 
 /* The stream `jobs` has ann:1, bob:2, ann:3 and ann:4. Its two groups, and a group of the stream
- * `other`, have rejected them all into one stream. Then a user who may manage only `jobs` removes. */
+ * `other`, have rejected them all into one stream. The user who then removes records may
+ * manage only `jobs`. */
 static void expect_after(const char *settings, const char *removal, const char *left)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
