@@ -45,6 +45,12 @@ const char *cluster_settings_change(struct cluster_settings *self, struct span m
         (given.copy_rate < CLUSTER_COPY_RATE_MIN || given.copy_rate > CLUSTER_COPY_RATE_MAX)) {
         return "copy_rate: from 1M to 16G, in bytes per second";
     }
+    if (given.has_erase_within_ms && (given.erase_within_ms < CLUSTER_ERASE_WITHIN_MS_MIN ||
+                                      given.erase_within_ms > CLUSTER_ERASE_WITHIN_MS_MAX)) {
+        return "erase_within: from 1s to 7d";
+    }
+    self->erase_within_ms =
+        given.has_erase_within_ms ? (uint32_t) given.erase_within_ms : self->erase_within_ms;
     self->copy_rate = given.has_copy_rate ? given.copy_rate : self->copy_rate;
     self->repair_after_ms =
         given.has_repair_after_ms ? (uint32_t) given.repair_after_ms : self->repair_after_ms;
@@ -53,20 +59,22 @@ const char *cluster_settings_change(struct cluster_settings *self, struct span m
     return NULL;
 }
 
-/* A `copy_rate` of 0 is left out. */
-static void settings_write(const struct cluster_settings *self, uint64_t copy_rate, uint32_t number,
-                           struct buf *out)
+/* A `copy_rate` or `erase_within_ms` of 0 is left out. */
+static void settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out)
 {
     size_t settings = pb_begin(out, number);
     VIEW_WRITE(out, cluster_settings, WITH(repair_after_ms, cluster_repair_after_ms(self)),
                WITH(balance, !self->is_balance_off), WITH(leaves, cluster_leaves(self)),
-               .copy_rate = copy_rate);
+               .copy_rate = self->copy_rate, .erase_within_ms = self->erase_within_ms);
     pb_end(out, settings);
 }
 
 void cluster_settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out)
 {
-    settings_write(self, cluster_copy_rate(self), number, out);
+    struct cluster_settings all = *self;
+    all.copy_rate = cluster_copy_rate(self);
+    all.erase_within_ms = cluster_erase_within_ms(self);
+    settings_write(&all, number, out);
 }
 
 int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
@@ -74,7 +82,9 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
     struct catalog_mode_view given;
     int error = catalog_mode_view_read(message, &given);
     struct catalog_set_back_view loss = catalog_set_back_view(given.set_back);
+    struct catalog_erasures_view erasures = catalog_erasures_view(given.erasures);
     struct cluster_mode mode = {
+        .erasures = {erasures.newest, erasures.done, erasures.hurried, erasures.since_us},
         .level = given.has_level ? given.level : OLD_LEVEL_FIRST,
         .is_on_hold = given.on_hold,
         .hold_cause = given.hold_cause <= HOLD_REPLACED ? given.hold_cause : HOLD_RECOVERY,
@@ -109,8 +119,16 @@ void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
 {
     pb_append_varint(out, CATALOG_MODE__LEVEL, self->level);
     if (self->settings.repair_after_ms != 0 || self->settings.leaves != 0 ||
-        self->settings.is_balance_off || self->settings.copy_rate != 0) {
-        settings_write(&self->settings, self->settings.copy_rate, CATALOG_MODE__SETTINGS, out);
+        self->settings.is_balance_off || self->settings.copy_rate != 0 ||
+        self->settings.erase_within_ms != 0) {
+        settings_write(&self->settings, CATALOG_MODE__SETTINGS, out);
+    }
+    if (self->erasures.newest != 0) {
+        const struct cluster_erasures *erasures = &self->erasures;
+        VIEW_WRITE(out, catalog_mode,
+                   WITH_MESSAGE(erasures, catalog_erasures, .newest = erasures->newest,
+                                .done = erasures->done, .hurried = erasures->hurried,
+                                .since_us = erasures->since_us));
     }
     VIEW_WRITE(out, catalog_mode, .on_hold = self->is_on_hold, .hold_cause = self->hold_cause,
                .hold_since_us = self->hold_since_us, .mirrored_us = self->mirrored_us,

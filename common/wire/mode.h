@@ -37,6 +37,9 @@ enum {
     CLUSTER_LEAVES_MAX = 1000,    /* the number is even, and at least 2 */
     CLUSTER_COPY_RATE = 64 << 20, /* bytes per second */
     CLUSTER_COPY_RATE_MIN = 1 << 20,
+    CLUSTER_ERASE_WITHIN_MS = 15 * 60 * 1000,
+    CLUSTER_ERASE_WITHIN_MS_MIN = 1000,
+    CLUSTER_ERASE_WITHIN_MS_MAX = 7 * 24 * 3600 * 1000,
 };
 #define CLUSTER_COPY_RATE_MAX (UINT64_C(16) << 30)
 
@@ -45,7 +48,17 @@ struct cluster_settings {
     uint32_t repair_after_ms; /* read it with cluster_repair_after_ms */
     uint32_t leaves;          /* read it with cluster_leaves */
     uint64_t copy_rate;       /* read it with cluster_copy_rate */
+    uint32_t erase_within_ms; /* read it with cluster_erase_within_ms */
     bool is_balance_off;
+};
+
+/* The cluster's erasures (docs/internals/erasure.md). The number of an erasure is the time of its
+ * request in microseconds, or else the number before it plus 1. */
+struct cluster_erasures {
+    uint64_t newest;   /* 0: there was none */
+    uint64_t done;     /* all nodes have finished the erasures up to this one */
+    uint64_t hurried;  /* the newest one for which a client waits */
+    uint64_t since_us; /* no unfinished erasure was requested before this time; 0: there is none */
 };
 
 /* As in CatalogSetBack. */
@@ -72,6 +85,7 @@ struct cluster_mode {
     uint64_t hold_since_us;
     uint64_t mirrored_us;  /* as in CatalogMode; 0: never */
     uint64_t mirror_users; /* as in CatalogMode */
+    struct cluster_erasures erasures;
     struct cluster_set_back set_back;
     uint32_t recoveries; /* how often the catalogue was recovered */
     uint64_t generation; /* random, a new one for each recovery; 0: there was none */
@@ -97,6 +111,10 @@ uint32_t cluster_leaves(const struct cluster_settings *self);
 static inline uint64_t cluster_copy_rate(const struct cluster_settings *self)
 {
     return self->copy_rate != 0 ? self->copy_rate : CLUSTER_COPY_RATE;
+}
+static inline uint32_t cluster_erase_within_ms(const struct cluster_settings *self)
+{
+    return self->erase_within_ms != 0 ? self->erase_within_ms : CLUSTER_ERASE_WITHIN_MS;
 }
 /* In a large cluster, daemons connect only to the nodes that they need, not to all. */
 static inline bool cluster_is_large(const struct cluster_mode *self, size_t node_count)
