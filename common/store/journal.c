@@ -259,7 +259,9 @@ static int journal_promise(struct journal *self, bool is_data, uint64_t frame_by
 {
     uint64_t wanted = self->queued_bytes + frame_bytes;
     bool is_full = atomic_load_explicit(&self->is_full, memory_order_relaxed);
-    if (wanted <= atomic_load(&self->room)) {
+    /* A wipe may end this file at any moment, and the next file may be smaller. */
+    if (wanted <= atomic_load(&self->room) &&
+        (wanted <= file_room(self->file_bytes) || !journal_wipe_needs_file(self))) {
         return 0;
     }
     uint64_t reserve = file_room(self->reserve_bytes);
@@ -405,7 +407,8 @@ bool journal_submit_now(struct journal *self)
     bool borrowed = false;
     if (may_borrow_writer(self)) {
         pthread_mutex_lock(&self->lock);
-        borrowed = self->writer_rests && list_is_empty(&self->submitted);
+        borrowed = self->writer_rests && list_is_empty(&self->submitted) &&
+                   !journal_wipe_ends_file_locked(self);
         self->writer_lent = borrowed;
         pthread_mutex_unlock(&self->lock);
     }

@@ -221,6 +221,18 @@ int journal_check_file(int dir_fd, const struct fs_ops *ops, uint64_t seq,
 /* Nothing before this position is needed any more. Files that end before it are reused. */
 void journal_release_before(struct journal *self, uint64_t position);
 
+/* Begin to remove all bytes that were appended so far from the journal's folder. Spare and released
+ * files are deleted instead of reused, and writing continues in a file without old bytes. On a full
+ * disk, the wipe waits for room. Another call starts over with a newer file. A restart ends the
+ * wipe. journal_fd signals when one of the next two functions has a new result. */
+void journal_wipe_begin(struct journal *self);
+/* The start of that file, once journal_durable_upto has reached it. All entries from before
+ * journal_wipe_begin lie before this position. Returns 0 until then, and after the wipe. */
+uint64_t journal_wipe_position(const struct journal *self);
+/* End the wipe if the owner has released all earlier files, and if those files, the spare files and
+ * the trash are durably deleted. Returns false while the wipe goes on. */
+bool journal_wipe_finish(struct journal *self);
+
 /* From now on, the journal has a file of at least this version. Earlier releases refuse to open it,
  * and so never misread what only later ones write into entries. Blocks the first time. Returns 0
  * when that is on disk, ERR_READ_ONLY, or an error of the file system. */

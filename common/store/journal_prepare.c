@@ -229,7 +229,11 @@ int journal_prepare_file(struct journal *self, uint64_t bytes,
     if (file.header.seq > UINT32_MAX) {
         return ERR_STORAGE_FULL; /* 2^32 files: the sequence is used up */
     }
-    if (take_spare(self, self->file_bytes, &slot, &file.fd)) {
+    bool is_wiping = atomic_load(&self->wipe.is_on);
+    if (is_wiping) {
+        journal_prepare_delete_spare(self); /* the new file may need its space */
+    }
+    if (!is_wiping && take_spare(self, self->file_bytes, &slot, &file.fd)) {
         journal_spare_name(slot, name);
     } else {
         if (!journal_prepare_has_room(self, bytes)) {
@@ -267,6 +271,39 @@ static void free_in_steps(int fd)
     }
 }
 
+/* Returns JOURNAL_SPARES_MAX if there is no spare file. */
+static unsigned first_spare(const struct journal *self)
+{
+    unsigned slot = 0;
+    while (slot < JOURNAL_SPARES_MAX && !self->preparer.spares[slot]) {
+        slot++;
+    }
+    return slot;
+}
+
+bool journal_prepare_has_spare(const struct journal *self)
+{
+    return first_spare(self) < JOURNAL_SPARES_MAX;
+}
+
+void journal_prepare_delete_spare(struct journal *self)
+{
+    unsigned slot = first_spare(self);
+    if (slot == JOURNAL_SPARES_MAX) {
+        return;
+    }
+    const char *name = JOURNAL_SPARE_NAME(slot);
+    LOCAL_FD(fd, fs_open_file(NULL, self->dir_fd, name, O_WRONLY));
+    self->preparer.spares[slot] = false;
+    int error = fs_unlink(self->ops, self->dir_fd, name);
+    error = error != 0 ? error : fs_sync_dir(self->ops, self->dir_fd);
+    if (error == ERR_IO) {
+        journal_poison(self);
+    } else if (error == 0 && fd >= 0) {
+        free_in_steps(fd);
+    }
+}
+
 int journal_prepare_recycle(struct journal *self, const struct journal_file_header *header)
 {
     const char *name = JOURNAL_FILE_NAME(header->seq);
@@ -277,7 +314,8 @@ int journal_prepare_recycle(struct journal *self, const struct journal_file_head
         slot++;
     }
     if (error == 0) {
-        if (slot < JOURNAL_SPARES_MAX && header->file_bytes == self->file_bytes) {
+        if (slot < JOURNAL_SPARES_MAX && header->file_bytes == self->file_bytes &&
+            !atomic_load(&self->wipe.is_on)) {
             error = fs_rename(self->ops, self->dir_fd, name, JOURNAL_SPARE_NAME(slot));
             if (error == 0) {
                 self->preparer.spares[slot] = true;
@@ -418,6 +456,7 @@ static bool preparer_keeps_filling(struct journal *self)
     pthread_mutex_lock(&self->lock);
     bool go_on = outwait_bulk_locked(self) && !self->next_urgent && !self->is_stopping_preparer;
     bool has_other_work = !has_room || atomic_load(&self->is_full) ||
+                          (atomic_load(&self->wipe.is_on) && !self->wipe.is_clean) ||
                           !list_is_empty(&self->finished) || !list_is_empty(&self->released);
     uint64_t until_bytes = self->stats.bytes + FILL_WRITER_BYTES;
     go_on = go_on && pause_filling_locked(self, FILL_PAUSE_MS_MIN);
@@ -507,10 +546,7 @@ static void next_made_locked(struct journal *self, int error, const struct journ
 /* Delete a spare file, because the disk is full. Returns false if there is none. */
 static bool drop_spare(struct journal *self)
 {
-    unsigned slot = 0;
-    while (slot < JOURNAL_SPARES_MAX && !self->preparer.spares[slot]) {
-        slot++;
-    }
+    unsigned slot = first_spare(self);
     if (slot == JOURNAL_SPARES_MAX) {
         return false;
     }
@@ -542,6 +578,26 @@ static void make_next_locked(struct journal *self, bool from_reserve)
     pthread_mutex_lock(&self->lock);
     self->preparer.is_room_ok = self->preparer.is_room_ok && !has_taken_working_room;
     next_made_locked(self, error, &file, from_reserve);
+}
+
+bool journal_prepare_early_locked(struct journal *self)
+{
+    if (self->next_state != JOURNAL_NEXT_NONE || atomic_load(&self->is_full)) {
+        return false;
+    }
+    pthread_mutex_unlock(&self->lock);
+    struct journal_file file = {0};
+    int error = journal_prepare_has_room(self, self->file_bytes + self->working_bytes)
+                    ? journal_prepare_file(self, self->file_bytes, preparer_keeps_filling, &file)
+                    : ERR_STORAGE_FULL;
+    pthread_mutex_lock(&self->lock);
+    if (error == ERR_STORAGE_FULL && !self->next_wanted) {
+        return false; /* the writer needs no file, so the journal is not full */
+    }
+    if (error != ERR_STORAGE_FULL) {
+        next_made_locked(self, error, &file, false);
+    }
+    return true;
 }
 
 /* Would the whole reserve fit if the spare files were deleted? */
@@ -620,7 +676,7 @@ static bool work_locked(struct journal *self)
         make_next_locked(self, false);
         return true;
     }
-    return false;
+    return journal_wipe_work_locked(self);
 }
 
 void *journal_preparer_main(void *journal)
@@ -631,13 +687,22 @@ void *journal_preparer_main(void *journal)
         if (work_locked(self)) {
             continue;
         }
+        if (!list_is_empty(&self->finished) || !list_is_empty(&self->released)) {
+            continue; /* they have arrived during a step of a wipe that failed */
+        }
         if (self->is_stopping_preparer) {
             break;
         }
         bool is_full = atomic_load(&self->is_full);
+        bool is_wiping = atomic_load(&self->wipe.is_on) && !self->wipe.is_clean;
+        if (journal_wipe_needs_file(self)) {
+            pthread_cond_signal(&self->writer_wake); /* the next file may be ready */
+        }
         bool watches_room =
             self->disk_free_min != 0 || self->reserve_bytes < self->reserve_wanted_bytes;
-        int timeout_ms = is_full ? FULL_RECHECK_MS : watches_room ? ROOM_RECHECK_MS : -1;
+        int timeout_ms = is_full || is_wiping ? FULL_RECHECK_MS
+                         : watches_room       ? ROOM_RECHECK_MS
+                                              : -1;
         if (atomic_load(&self->is_poisoned)) {
             timeout_ms = -1;
         }

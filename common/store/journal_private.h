@@ -61,6 +61,7 @@ struct journal_file {
 
 #define JOURNAL_TMP_NAME     "prepare.tmp"
 #define JOURNAL_RESERVE_NAME "reserve"
+#define JOURNAL_TRASH_NAME   "trash"
 #define JOURNAL_RESERVE_MIN  (4 << 20) /* after journal_give_room */
 
 const char *journal_file_name(uint64_t seq, char name[JOURNAL_NAME_BYTES]);
@@ -229,6 +230,7 @@ struct journal_writer {
     bool is_ended;            /* the end mark of the file is written */
     bool mark_due;            /* frames were written since the last mark */
     bool next_asked;
+    uint64_t placed_wseq;       /* the last entry that has got a position */
     struct journal_index index; /* index of the file that is being written */
     uint8_t arena[JOURNAL_ARENA_BYTES];
     size_t arena_used;
@@ -247,6 +249,14 @@ struct journal_preparer {
     uint64_t seen_rounds;
     uint64_t wake_bytes; /* under the lock: the writer wakes it when the statistics reach this */
     pthread_t thread;
+};
+
+/* See journal_wipe.c. These fields change only under the journal's lock. */
+struct journal_wipe {
+    atomic_bool is_on;
+    bool is_clean;        /* no file has old bytes any more */
+    _Atomic uint64_t seq; /* the wipe's file; 0: the writer has not begun it yet */
+    uint64_t last_wseq;   /* the last entry from before the wipe */
 };
 
 struct journal {
@@ -296,6 +306,7 @@ struct journal {
     bool reserve_wanted; /* turn the reserve into the next file */
     bool reserve_ready;
     struct journal_stats stats;
+    struct journal_wipe wipe;
 
     /* any thread may read these: */
     atomic_bool is_full;
@@ -360,6 +371,24 @@ int journal_prepare_recycle(struct journal *self, const struct journal_file_head
 int journal_prepare_look(struct journal *self);
 /* Is disk_free_min still free after taking `bytes` more? */
 bool journal_prepare_has_room(struct journal *self, uint64_t bytes);
+
+bool journal_prepare_has_spare(const struct journal *self);
+/* Delete one spare file, if there is any. After an error, the file stays but is never used. */
+void journal_prepare_delete_spare(struct journal *self);
+/* Make the next file although the writer has not asked for it. Returns false if that file exists
+ * already, or if the disk has no room to spare. Drops the lock meanwhile. */
+bool journal_prepare_early_locked(struct journal *self);
+
+/* journal_wipe.c */
+/* Does a wipe wait for the writer to begin a fresh file? @thread any */
+bool journal_wipe_needs_file(const struct journal *self);
+/* Should the writer continue in the next file now? @thread writer; owner while the writer rests */
+bool journal_wipe_ends_file_locked(const struct journal *self);
+/* The writer has begun a file. @thread writer */
+void journal_wipe_note_file_locked(struct journal *self);
+/* Take one step, when no released file waits. Returns false if no step is possible now. Drops the
+ * lock meanwhile. @thread preparer */
+bool journal_wipe_work_locked(struct journal *self);
 
 /* In journal_version.c: give the file that is being written the journal's version, if it was
  * prepared with an older one. *ret_seq is its number. Returns 0 or an error of the file system. */

@@ -414,10 +414,11 @@ static void report_one(struct recovery *self, const struct recovered *file)
 
 static int open_trash(struct journal *journal)
 {
-    if (mkdirat(journal->dir_fd, "trash", 0700) != 0 && errno != EEXIST) {
+    if (mkdirat(journal->dir_fd, JOURNAL_TRASH_NAME, 0700) != 0 && errno != EEXIST) {
         return err_from_errno(errno);
     }
-    int fd = openat(journal->dir_fd, "trash", O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int fd = openat(journal->dir_fd, JOURNAL_TRASH_NAME,
+                    O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     return fd >= 0 ? fd : err_from_errno(errno);
 }
 

@@ -286,16 +286,10 @@ static int writer_await_next(struct journal *journal, bool may_use_reserve)
     return error;
 }
 
-/* Continue in the next file. */
-static int writer_rotate(struct journal *journal, uint64_t size)
+/* Continue in the next file, which is ready. Returns 0 or ERR_POISONED. */
+static int writer_begin_next(struct journal *journal)
 {
     struct journal_writer *self = &journal->writer;
-    bool fits_reserve =
-        JOURNAL_FILE_HEADER_BYTES + size + JOURNAL_FRAME_BYTES <= journal->reserve_bytes;
-    int error = writer_await_next(journal, fits_reserve);
-    if (error != 0) {
-        return error;
-    }
     writer_finish_file(journal);
     if (atomic_load(&journal->is_poisoned) ||
         !writer_has_file(journal, self->file.header.seq + 1)) {
@@ -306,6 +300,7 @@ static int writer_rotate(struct journal *journal, uint64_t size)
     journal->next_state = JOURNAL_NEXT_NONE;
     journal->next.fd = -1;
     journal_files_add(journal, &self->file.header);
+    journal_wipe_note_file_locked(journal);
     pthread_mutex_unlock(&journal->lock);
     journal_note_begin(journal, self->file.header.seq);
     self->end = JOURNAL_FILE_HEADER_BYTES;
@@ -313,6 +308,15 @@ static int writer_rotate(struct journal *journal, uint64_t size)
     self->next_asked = false;
     journal_writer_show_room(journal);
     return 0;
+}
+
+/* Wait for a next file that takes a frame of this size, and continue there. */
+static int writer_rotate(struct journal *journal, uint64_t size)
+{
+    bool fits_reserve =
+        JOURNAL_FILE_HEADER_BYTES + size + JOURNAL_FRAME_BYTES <= journal->reserve_bytes;
+    int error = writer_await_next(journal, fits_reserve);
+    return error != 0 ? error : writer_begin_next(journal);
 }
 
 /* --- rounds --- */
@@ -333,6 +337,7 @@ static int writer_place(struct journal *journal, struct journal_slot *slot)
         return ERR_POISONED;
     }
     slot->position = writer_position(self);
+    self->placed_wseq = slot->wseq;
     gather_frame(journal, &slot->entry, 0);
     /* If memory for the index is missing, poison the journal, as after a failed write: an
      * incomplete .idx would be worse than a missing one. */
@@ -425,6 +430,18 @@ static void writer_mark(struct journal *journal, bool synced)
     journal_writer_show_room(journal);
 }
 
+/* Leave the current file early, for a wipe. The synced mark moves durable_upto into the next file,
+ * even if no entry follows. */
+static void writer_leave_file_locked(struct journal *journal)
+{
+    pthread_mutex_unlock(&journal->lock);
+    if (writer_begin_next(journal) == 0) {
+        writer_mark(journal, true);
+    }
+    journal_notify(journal);
+    pthread_mutex_lock(&journal->lock);
+}
+
 /* How long the mark must still wait after the last round that the owner's thread wrote. */
 static int writer_pause_left_ms(const struct journal *journal)
 {
@@ -458,7 +475,14 @@ static bool writer_take_work(struct journal *journal)
     struct journal_writer *self = &journal->writer;
     bool go_on = true;
     pthread_mutex_lock(&journal->lock);
-    while (journal->writer_lent || list_is_empty(&journal->submitted)) {
+    for (;;) {
+        if (!journal->writer_lent && journal_wipe_ends_file_locked(journal)) {
+            writer_leave_file_locked(journal);
+            continue;
+        }
+        if (!journal->writer_lent && !list_is_empty(&journal->submitted)) {
+            break;
+        }
         if (journal->is_stopping_writer && !journal->writer_lent) {
             go_on = false;
             break;

@@ -670,6 +670,48 @@ TEST_WITHIN(power_may_go_at_any_point_with_recycled_files, 120)
     tape_free(tape);
 }
 
+/* Record a wipe of a journal that has spare files. Returns the number of the wipe's first call. */
+static size_t record_wipe(struct tape *tape, const char *dir)
+{
+    struct fs_ops ops = recorder(tape);
+    struct journal_options options = lib_options(dir);
+    struct journal *journal CLOSED_BY(journal_close) = NULL;
+    struct lib_done done = {0};
+    size_t first = 0;
+    options.ops = &ops;
+    order_count = 0;
+    ck_assert(lib_try_open(&options, NULL, &journal) == 0);
+    for (unsigned round = 0; round < 20; round++) {
+        run_append(journal, 1, round < 16 ? 300000 : 500);
+        journal_submit(journal);
+        if (round == 17) {
+            pthread_mutex_lock(&tape->lock);
+            first = tape->count;
+            pthread_mutex_unlock(&tape->lock);
+            journal_wipe_begin(journal);
+        }
+        lib_wait(journal, &done, order_count);
+        note_acked(tape, order_count);
+        if (round == 13) {
+            journal_release_before(journal, journal_durable_upto(journal));
+        } else if (round == 18) {
+            lib_finish_wipe(journal, lib_await_wipe_position(journal));
+        }
+    }
+    return first;
+}
+
+TEST_WITHIN(power_may_go_at_any_point_of_a_wipe, 120)
+{
+    struct tape *tape = tape_new();
+    const char *dir = fast_folder();
+    for (size_t cut = record_wipe(tape, test_folder()); cut <= tape->count; cut += stride()) {
+        (void) check_cut(tape, cut, dir, false);
+    }
+    drop_folder(dir);
+    tape_free(tape);
+}
+
 /* Begin a recording with the present content of a folder. */
 static void tape_base(struct tape *self, const char *dir, const char *const *names, int count)
 {

@@ -352,3 +352,25 @@ bool lib_eventually(bool (*is_true)(void *ud), void *ud)
     }
     return false;
 }
+
+static bool has_wipe_position(void *journal)
+{
+    return journal_wipe_position(journal) != 0;
+}
+
+uint64_t lib_await_wipe_position(struct journal *journal)
+{
+    ck_assert(lib_eventually(has_wipe_position, journal));
+    return journal_wipe_position(journal);
+}
+
+static bool finishes_wipe(void *journal)
+{
+    return journal_wipe_finish(journal);
+}
+
+void lib_finish_wipe(struct journal *journal, uint64_t position)
+{
+    journal_release_before(journal, position);
+    ck_assert(lib_eventually(finishes_wipe, journal));
+}

@@ -80,4 +80,8 @@ void lib_empty_dir(const char *dir);
 /* Wait some seconds until the condition is true. Returns false if it is not. */
 bool lib_eventually(bool (*is_true)(void *ud), void *ud);
 
+uint64_t lib_await_wipe_position(struct journal *journal);
+/* Release the files before the wipe's position, and wait until the wipe is done. */
+void lib_finish_wipe(struct journal *journal, uint64_t position);
+
 #endif
