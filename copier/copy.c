@@ -84,6 +84,7 @@ int copy_collect_remarks(const struct copy *self, struct buf *remarks)
                     "two are compared");
     }
     buf_append(remarks, buf_span(&self->attempt.needs.remarks));
+    erasure_remark(self, remarks);
     return settings_remark_groups(self, remarks);
 }
 

@@ -3,6 +3,7 @@
 #define COPIER_COPY_H
 
 #include "common/wire/mirror.h"
+#include "copier/erasure.h"
 #include "copier/hold.h"
 #include "copier/needs.h"
 #include "copier/site.h"
@@ -25,6 +26,7 @@ struct mirror {
     atomic_bool takes_relay; /* whatever --streams says: see vhost.h */
     /* When the last list was asked for, if it had the very stream of some copy; otherwise 0. */
     _Atomic uint64_t same_source_us;
+    struct site_erasures erasures;
 };
 
 /* Should this stream of the source get a copy? */
@@ -88,6 +90,7 @@ struct attempt {
     struct buf roster;            /* and its groups without their positions */
     struct needs needs;
     struct hold hold;
+    struct erasure erasure;
     bool has_inherited;
 
     struct sight goal;   /* the copy was complete then, once it reaches that end */

@@ -261,6 +261,7 @@ int fill_turn(struct copy *self)
     if (result != 0) {
         return result;
     }
+    erasure_poll(self);
     struct due due = due_in_turn(self);
     result = due.probe ? probe(self) : 0;
     if (result == 0 && due.page) {

@@ -169,13 +169,15 @@ int put_state(struct copy *self, bool removes)
     }
     bool is_whole = removes && attempt->taken.size == 0 && attempt->refused.size == 0 &&
                     attempt->left_out.size == 0 && attempt->info.end == state->end &&
-                    !sweep_is_in_doubt(self);
+                    !sweep_is_in_doubt(self) && !erasure_is_due(self);
     VIEW_WRITE(&part, source_state, .first_offset = removes ? min_u64(state->first, end) : 0,
                .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above,
                .timer_mark = buf_span(&state->timer_mark));
     result = result == 0 ? put_part(self, &part, attempt->state_sight.stamp_us) : result;
+    result = result == 0 ? erasure_begin(self, removes ? end : 0) : result;
     /* A promotion waits for the next frozen state, or for ten still seconds. */
     self->attempt.may_rest = is_whole && attempt->refused.size == 0 && !source_may_keep(self) &&
+                             !self->attempt.erasure.is_refused &&
                              (state->frozen == 0) == self->mirror->type->can_freeze;
     known_stored(self, removes && state->keep_from == 0); /* an error ends the attempt */
     return result;

@@ -164,6 +164,7 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
         if (after.size == 0) {
             ret_state->first = state.first_offset;
             ret_state->round = state.round;
+            ret_state->erasure = state.erasure;
             buf_set(&ret_state->timer_mark, state.timer_mark);
             ret_state->same_groups = state.same_groups;
             ret_state->mark = state_mark_view(state.mark);
@@ -171,6 +172,10 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
             buf_reset(ret_head);
             pb_append_without(ret_head, part.encoded, READ_STATE_OK__STATE);
             id = read_state_ok_view(buf_span(ret_head)).stream_id;
+        }
+        if (ret_state->erasure != 0 && state.first_offset > ret_state->first) {
+            /* A later part lists no removed offsets below its own first offset. */
+            offset_set_add(&ret_state->removed, ret_state->first, state.first_offset - 1);
         }
         buf_set(&after, part.next);
     } while (after.size != 0);

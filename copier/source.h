@@ -119,7 +119,7 @@ struct source_state {
     struct state_mark_view mark;
     bool same_groups, needs_all;
     struct buf needs; /* a SourceState with only those */
-    uint64_t keep_from, round;
+    uint64_t keep_from, round, erasure;
     struct buf timer_mark;
 };
 

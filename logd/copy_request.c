@@ -158,6 +158,10 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
         (ask->has_source_end ? ask->source_end : info.source_end) <= stream->next_proposed) {
         info.complete_us = ask->complete_us;
     }
+    if (ask->erasure != 0) {
+        info.source_erasure = ask->source_erasure;
+        info.erasure = ask->erasure;
+    }
     info.agreed_us = ask->agreed_us != 0 ? ask->agreed_us : info.agreed_us;
     info.problem = ask->has_problem || ask->has_skip ? ask->problem : info.problem;
     info.diverged = ask->diverged;

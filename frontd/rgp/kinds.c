@@ -65,7 +65,8 @@ static int wrap_read_state(struct session *self, const struct frame_view *view,
     Railgun__Copier copier;
     if (ask.copier != NULL && ask.copier->end != SERIES_QUESTION) {
         uint64_t id = copier_id_for(span_or_empty(self->who.user), ask.copier->id);
-        copier = (Railgun__Copier){MESSAGE(copier), WITH(id, id), WITH(end, ask.copier->end)};
+        copier = (Railgun__Copier){MESSAGE(copier), WITH(id, id), WITH(end, ask.copier->end),
+                                   WITH(erased, ask.copier->erased)};
         ask.copier = &copier;
     }
     scan_pack(meta, &ask.base);

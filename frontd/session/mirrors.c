@@ -70,6 +70,18 @@ static bool is_own_change(const struct session *session, const struct frame_view
            head.kind == RAILGUN__KIND__KIND_GROUP && span_is(owner, session->mirror);
 }
 
+/* Is this an erasure of one of the copier's copies that removes no record? */
+static bool is_own_erasure(const struct session *session, const struct frame_view *view)
+{
+    if (view->field != FRAME__ERASE) {
+        return false;
+    }
+    struct erase_view ask = erase_view(view->body);
+    const struct catalog_stream *stream = session_stream(session, ask.stream);
+    return stream != NULL && span_is(stream_spec_view(stream->spec).copy_of, session->mirror) &&
+           ask.ranges.count + ask.keys.count == 0 && !ask.has_filter && !ask.all;
+}
+
 /* Is this a change with which the copier brings the outcomes of Kafka's transactions? */
 static bool brings_outcomes(const struct session *session, const struct frame_view *view)
 {
@@ -114,13 +126,14 @@ int mirrors_check_frame(struct session *session, const struct frame_view *view)
     bool is_current = is_current_copier(session);
     if (view->field == FRAME__PING || view->field == FRAME__PONG || view->field == FRAME__LIST ||
         view->field == FRAME__DESCRIBE || view->field == FRAME__READ ||
-        view->field == FRAME__READ_STATE) {
+        view->field == FRAME__READ_STATE || view->field == FRAME__ERASURES) {
         return 0;
     }
     if (!is_current) {
         return frame_refuse(session, view, ERR_FENCED, "the mirror was changed or deleted");
     }
-    if (is_own_change(session, view) || brings_outcomes(session, view)) {
+    if (is_own_change(session, view) || is_own_erasure(session, view) ||
+        brings_outcomes(session, view)) {
         return 0;
     }
     return auth_refuse(session, view, NULL, "a copier changes only its own copies");

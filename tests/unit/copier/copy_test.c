@@ -21,6 +21,8 @@ static struct {
     int64_t replica;
     uint64_t page_max; /* offsets */
     bool shows_removals, lacks_state;
+    uint64_t erasure, keep_from;
+    uint64_t erased; /* as the last request for a state has confirmed it */
 } far;
 
 static struct {
@@ -29,6 +31,9 @@ static struct {
     uint64_t floor, per_key, per_key_of_page;
     bool has_problem;
     struct copy_info_view info;
+    uint64_t erasures, erasures_done, erasure_polls;
+    char text_at_erasure[TEXT_SIZE];
+    bool cannot_erase;
 } home;
 
 static uint64_t now_us;
@@ -91,7 +96,11 @@ static int far_state(struct reader *reader, uint64_t since_us, struct source_sta
         buf_append_text(why, "no coordinator");
         return ERR_TIMEOUT;
     }
-    *state = (struct source_state){.first = far.first, .end = end_of(far.text)};
+    far.erased = state->copier.erased;
+    *state = (struct source_state){.first = far.first,
+                                   .end = end_of(far.text),
+                                   .erasure = far.erasure,
+                                   .keep_from = far.keep_from};
     VIEW_WRITE(&state->groups, source_state,
                WITH_MESSAGE(groups, source_group, .name = span_of("g"), .floor = far.floor));
     for (uint64_t offset = 1; far.shows_removals && offset < state->end; offset++) {
@@ -183,6 +192,8 @@ static int home_copy(struct copy_view ask, struct buf *out)
     info->verified = max_u64(info->verified, ask.verified);
     info->agreed_us = max_u64(info->agreed_us, ask.agreed_us);
     info->complete_us = max_u64(info->complete_us, ask.complete_us);
+    info->source_erasure = ask.has_erasure ? ask.source_erasure : info->source_erasure;
+    info->erasure = ask.has_erasure ? ask.erasure : info->erasure;
     info->now_us = now_us;
     info->lag_ms = (now_us - info->complete_us) / 1000;
     VIEW_WRITE(out, copy_ok, .next_offset = end_of(home.text), .copy_view = info);
@@ -212,6 +223,14 @@ int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_fie
         home_read(read_view(body), &out);
     } else if (call->field == RAILGUN__FRAME__BODY_ENSURE && ensure_view(body).has_stream) {
         home.per_key = stream_spec_view(ensure_view(body).stream).per_key;
+    } else if (call->field == RAILGUN__FRAME__BODY_ERASE && home.cannot_erase) {
+        result = ERR_UNSUPPORTED;
+    } else if (call->field == RAILGUN__FRAME__BODY_ERASE) {
+        memcpy(home.text_at_erasure, home.text, TEXT_SIZE);
+        VIEW_WRITE(&out, erase_ok, .erasure = ++home.erasures);
+    } else if (call->field == RAILGUN__FRAME__BODY_ERASURES) {
+        home.erasure_polls++;
+        VIEW_WRITE(&out, erasures_ok, .done = home.erasures_done);
     }
     if (out.size != 0) {
         struct payload *answer = payload_copy(buf_span(&out));
@@ -242,6 +261,7 @@ void test_begin(void)
                                       .limits.frame_bytes_max = 1 << 20};
     static struct mirror mirror = {.type = &type, .home = &client};
     static char name[] = "s";
+    mirror.erasures.done = 0;
     copy = (struct copy){.mirror = &mirror, .name = name};
     memset(&home, 0, sizeof(home));
     memset(&far, 0, sizeof(far));
@@ -411,6 +431,67 @@ TEST(an_identity_lets_retention_pass_a_copy)
     turn(999, "....e", "....e");
     far.id = ""; /* the next copier cannot see it */
     turn(1, "....ef", "....ef");
+}
+
+TEST(an_erasure_is_confirmed_only_when_the_site_of_the_copy_has_finished_its_own)
+{
+    far.shows_removals = true;
+    turn(1, "abc", "abc");
+    far.erasure = 77;
+    turn(5, "a.c", "a.c");
+    ck_assert_str_eq(home.text_at_erasure, "a.c");
+    turn(5, "a.c", "a.c");
+    turn(0, "a.c", "a.c");
+    ck_assert(far.erased == 0 && home.erasure_polls == 1);
+    copy_reset(&copy); /* the copier starts again */
+    turn(1, "a.c", "a.c");
+    ck_assert_uint_eq(far.erased, 0);
+    home.erasures_done = 1;
+    turn(1, "a.c", "a.c");
+    ck_assert(far.erased == 77 && home.erasures == 1);
+}
+
+TEST(a_table_begins_an_erasure_only_when_it_has_caught_up)
+{
+    far.per_key = 1;
+    far.page_max = 1;
+    far.shows_removals = true;
+    turn(1, "a", "a");
+    far.erasure = 77;
+    far.after_read = ".bcd";
+    turn(5, ".bc", "ab");
+    turn(1, ".bcd", "abc");
+    ck_assert_uint_eq(home.erasures, 0);
+    turn(5, ".bcd", ".bcd");
+    ck_assert_str_eq(home.text_at_erasure, ".bcd");
+}
+
+TEST(an_erasure_waits_for_the_kept_jobs_that_are_older_than_it)
+{
+    far.shows_removals = true;
+    turn(1, "abc", "abc");
+    far.erasure = 77;
+    far.keep_from = 2;
+    turn(5, "a..", "abc");
+    ck_assert_uint_eq(home.erasures, 0);
+    far.keep_from = 4;
+    turn(5, "a..d", "a..d");
+    ck_assert_str_eq(home.text_at_erasure, "a..d");
+}
+
+TEST(a_site_that_cannot_erase_says_so_and_confirms_nothing)
+{
+    LOCAL_BUF(remarks);
+    far.shows_removals = home.cannot_erase = true;
+    far.erasure = 77;
+    turn(1, "a.c", "a.c");
+    turn(5, "a.cd", "a.cd");
+    ck_assert_int_eq(copy_collect_remarks(&copy, &remarks), 0);
+    ck_assert_ptr_nonnull(memmem(remarks.data, remarks.size, "level 7", 7));
+    ck_assert(far.erased == 0 && !home.has_problem);
+    home.cannot_erase = false;
+    turn(5, "a.cd", "a.cd");
+    ck_assert_uint_eq(home.erasures, 1);
 }
 
 static void copy_compacted(const char *text)
