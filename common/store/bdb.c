@@ -10,12 +10,13 @@
  * random number, the seal, under a key of its own. Each checkpoint writes a new seal to all tables
  * in one transaction, so they are equal after a crash, too. A new, empty file or an older copy has
  * another seal. In a database that an older version has written, no table has a seal. */
-#include "common/store/bdb.h"
+#include "common/store/bdb_private.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -39,40 +40,12 @@ enum {
     BDB_LOG_FILE_BYTES = 1 << 20, /* small: recovery fills up the last one (bdb_room.h) */
     BDB_LOG_BUFFER_BYTES = 256 << 10,
     BDB_RECOVER_SECONDS_MAX = 30,
-    BDB_FILE_MODE = 0600,
     BDB_VALUE_USUAL = 256, /* bytes */
-    BDB_NAME_MAX = 64,
-    BDB_PROBLEM_MAX = 256,
     BDB_BAD_TRIES = 1000,
-    BDB_DIR_MAX = 4000,
-    BDB_PATH_MAX = BDB_DIR_MAX + 200,
 };
 
 static const char BDB_LOCK_FILE[] = "lock";
 static const char BDB_DAMAGED_FILE[] = "damaged";
-static const uint8_t BDB_SEAL_KEY[1] = {0}; /* the users of this module have no keys of one byte */
-
-struct bdb {
-    char *dir;
-    uint64_t cache_bytes;
-    const char *const *names; /* names of the tables; only used while opening */
-    int lock_fd;
-    DB_ENV *env;
-    struct list tables; /* list of bdb_table.link */
-    struct bdb_txn *txn;
-    void (*finish)(void *ud); /* NULL: it is not lent */
-    void *finish_ud;
-    bool poisoned;
-    char problem[BDB_PROBLEM_MAX]; /* the library's last message */
-};
-
-struct bdb_table {
-    struct list link;
-    struct bdb *bdb;
-    DB *db;
-    off_t allocated_bytes; /* see bdb_table_allocate */
-    char name[BDB_NAME_MAX];
-};
 
 struct bdb_txn {
     struct bdb *bdb;
@@ -106,7 +79,7 @@ static bool bdb_is_worldly(int error)
     }
 }
 
-static int bdb_error(int error)
+int bdb_error(int error)
 {
     if (error == DB_NOTFOUND) {
         return ERR_NOT_FOUND;
@@ -134,9 +107,7 @@ static void bdb_mark_damaged(const struct bdb *self)
     }
 }
 
-/* Translate an error of the library. After any error but NOTFOUND, KEYEXIST and DEADLOCK, all
- * further calls fail. */
-static int bdb_check(struct bdb *self, int error)
+int bdb_check(struct bdb *self, int error)
 {
     if (error == 0) {
         return 0;
@@ -153,9 +124,17 @@ static int bdb_check(struct bdb *self, int error)
 
 /* --- opening --- */
 
+/* The library clears only the header of a new page. So with malloc, it would write whatever the
+ * process has freed before, such as records, to its files. */
+static void *bdb_allocate_zeroed(size_t size)
+{
+    return calloc(1, size);
+}
+
 static int bdb_env_open(struct bdb *self)
 {
-    (void) db_env_set_func_pwrite(bdb_room_pwrite); /* cannot fail */
+    (void) db_env_set_func_malloc(bdb_allocate_zeroed); /* cannot fail */
+    (void) db_env_set_func_pwrite(bdb_room_pwrite);     /* cannot fail */
     int error = db_env_create(&self->env, 0);
     if (error != 0) {
         self->env = NULL;
@@ -180,7 +159,7 @@ static int bdb_env_open(struct bdb *self)
                      BDB_FILE_MODE);
 }
 
-static DBT bdb_dbt(struct span bytes)
+DBT bdb_dbt(struct span bytes)
 {
     DBT dbt;
     memset(&dbt, 0, sizeof(dbt));
@@ -189,9 +168,7 @@ static DBT bdb_dbt(struct span bytes)
     return dbt;
 }
 
-/* Get a value into `out`, in place of its content. Returns the library's error code, or
- * DB_BUFFER_SMALL if there is no memory. */
-static int bdb_read(DB *db, DB_TXN *txn, struct span key, struct buf *out)
+int bdb_read(DB *db, DB_TXN *txn, struct span key, struct buf *out)
 {
     DBT wanted = bdb_dbt(key);
     DBT found = {.flags = DB_DBT_USERMEM};
@@ -208,19 +185,42 @@ static int bdb_read(DB *db, DB_TXN *txn, struct span key, struct buf *out)
     return error;
 }
 
-/* Open a table; with `txn`, create it. Returns the library's error code. */
-static int bdb_table_make(struct bdb *self, const char *name, DB_TXN *txn)
+static bool bdb_is_wipeable(const struct bdb *self, const char *name)
+{
+    for (unsigned i = 0; i < self->wipeable_count; i++) {
+        if (strcmp(self->names[i], name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int bdb_file_open(struct bdb *self, const char *name, DB_TXN *txn, DB **ret_db)
 {
     u_int32_t flags = DB_THREAD | (txn != NULL ? DB_CREATE : DB_AUTO_COMMIT);
-    const char *file = STR_FORMAT(BDB_NAME_MAX + 4, "%s.db", name);
+    const char *file = BDB_FILE_NAME(name);
+    bool sets_page_size = txn != NULL && bdb_is_wipeable(self, name);
     DB *db = NULL;
     int error = db_create(&db, self->env, 0);
     if (error != 0) {
         return error;
     }
     if ((error = db->set_flags(db, DB_CHKSUM)) != 0 ||
+        (sets_page_size && (error = db->set_pagesize(db, BDB_WIPEABLE_PAGE_BYTES)) != 0) ||
         (error = db->open(db, txn, file, NULL, DB_BTREE, flags, BDB_FILE_MODE)) != 0) {
         (void) db->close(db, DB_NOSYNC); /* the first error is the one that is returned */
+        return error;
+    }
+    *ret_db = db;
+    return 0;
+}
+
+/* Open a table; with `txn`, create it. Returns the library's error code. */
+static int bdb_table_make(struct bdb *self, const char *name, DB_TXN *txn)
+{
+    DB *db = NULL;
+    int error = bdb_file_open(self, name, txn, &db);
+    if (error != 0) {
         return error;
     }
     struct bdb_table *table = MEM_NEW(struct bdb_table);
@@ -235,7 +235,7 @@ static int bdb_table_make(struct bdb *self, const char *name, DB_TXN *txn)
 static int bdb_seal(struct bdb *self, DB_TXN *txn)
 {
     uint64_t seal = entropy_u64();
-    DBT key = bdb_dbt(span_make(BDB_SEAL_KEY, sizeof(BDB_SEAL_KEY)));
+    DBT key = bdb_dbt(BDB_SEAL_KEY);
     DBT value = bdb_dbt(span_make((const uint8_t *) &seal, sizeof(seal)));
     int error = 0;
     LIST_EACH (struct bdb_table, table, &self->tables, link) {
@@ -318,7 +318,7 @@ static int bdb_table_check_size(const struct bdb *self, const struct bdb_table *
 static int bdb_table_read_seal(const struct bdb_table *table, uint64_t *ret_seal)
 {
     LOCAL_BUF(value);
-    int error = bdb_read(table->db, NULL, span_make(BDB_SEAL_KEY, sizeof(BDB_SEAL_KEY)), &value);
+    int error = bdb_read(table->db, NULL, BDB_SEAL_KEY, &value);
     *ret_seal = 0;
     if (error == 0 && value.size == sizeof(*ret_seal)) {
         memcpy(ret_seal, value.data, sizeof(*ret_seal));
@@ -331,7 +331,7 @@ static int bdb_tables_open(struct bdb *self)
 {
     bool has_any = false;
     for (const char *const *name = self->names; *name != NULL; name++) {
-        has_any = has_any || bdb_has_file(self->dir, STR_FORMAT(BDB_NAME_MAX + 4, "%s.db", *name));
+        has_any = has_any || bdb_has_file(self->dir, BDB_FILE_NAME(*name));
     }
     if (!has_any) {
         return bdb_write_seals(self, true);
@@ -364,7 +364,9 @@ static void bdb_env_close(struct bdb *self)
 {
     u_int32_t flags = self->poisoned ? DB_NOSYNC : 0;
     LIST_POP_EACH (struct bdb_table, table, &self->tables, link) {
-        (void) table->db->close(table->db, flags); /* changes that were not written are replayed */
+        if (table->db != NULL) {                       /* a failed wipe may have closed it */
+            (void) table->db->close(table->db, flags); /* unwritten changes are replayed */
+        }
         mem_free(table);
     }
     if (self->env != NULL) {
@@ -452,7 +454,7 @@ static int bdb_make_bad_dir(const struct bdb *self, char *path, size_t path_size
         if (i > 0) {
             (void) snprintf(number, sizeof(number), "-%u", i);
         }
-        int size = snprintf(path, path_size, "%s.bad-%llu%s", self->dir, now, number);
+        int size = snprintf(path, path_size, "%s" BDB_BAD_SUFFIX "%llu%s", self->dir, now, number);
         if (size < 0 || (size_t) size >= path_size) {
             return ERR_TOO_LARGE;
         }
@@ -543,6 +545,12 @@ static int bdb_open_or_rebuild(struct bdb *self, bool *ret_rebuilt)
 int bdb_open(const char *dir, uint64_t cache_bytes, const char *const *tables, bool *ret_rebuilt,
              struct bdb **ret_bdb)
 {
+    return bdb_open_wipeable(dir, cache_bytes, tables, 0, ret_rebuilt, ret_bdb);
+}
+
+int bdb_open_wipeable(const char *dir, uint64_t cache_bytes, const char *const *tables,
+                      unsigned wipeable_count, bool *ret_rebuilt, struct bdb **ret_bdb)
+{
     if (strlen(dir) > BDB_DIR_MAX) {
         return ERR_TOO_LARGE;
     }
@@ -564,7 +572,9 @@ int bdb_open(const char *dir, uint64_t cache_bytes, const char *const *tables, b
     self->cache_bytes = cache_bytes != 0 ? cache_bytes : BDB_CACHE_DEFAULT;
     self->lock_fd = lock_fd;
     self->names = tables;
+    self->wipeable_count = wipeable_count;
     list_init(&self->tables);
+    bdb_wipe_cancel(self); /* a crash may have left a copy */
 
     bool rebuilt = false;
     error = bdb_open_or_rebuild(self, &rebuilt);
@@ -589,6 +599,7 @@ void bdb_close(struct bdb **self)
     }
     bdb_take_back(bdb);
     bdb_abort(&bdb->txn);
+    bdb_wipe_cancel(bdb);
     (void) bdb_checkpoint(bdb); /* if this fails, the next recovery only takes longer */
     bdb_env_close(bdb);
     bdb_free(bdb);
@@ -617,7 +628,7 @@ struct bdb_table *bdb_table(struct bdb *self, const char *name)
 
 void bdb_lend(struct bdb *self, void (*finish)(void *ud), void *ud)
 {
-    INVARIANT(self->finish == NULL && self->txn != NULL);
+    INVARIANT(self->finish == NULL);
     self->finish = finish;
     self->finish_ud = ud;
 }
@@ -770,7 +781,7 @@ int bdb_walk(struct bdb_table *table, struct span prefix, bdb_visit_fn *visit, v
             break;
         }
         move = DB_NEXT;
-        if (!span_equal(at, span_make(BDB_SEAL_KEY, sizeof(BDB_SEAL_KEY)))) {
+        if (!span_equal(at, BDB_SEAL_KEY)) {
             stopped = visit(ud, at, span_make(value.data, value.size)) != 0;
         }
     }

@@ -29,6 +29,9 @@ struct bdb_txn;
  * process. @thread owner (all calls here) */
 int bdb_open(const char *dir, uint64_t cache_bytes, const char *const *tables, bool *ret_rebuilt,
              struct bdb **ret_bdb);
+/* The same, and bdb_wipe_step wipes the first `wipeable_count` tables. `tables` must stay valid. */
+int bdb_open_wipeable(const char *dir, uint64_t cache_bytes, const char *const *tables,
+                      unsigned wipeable_count, bool *ret_rebuilt, struct bdb **ret_bdb);
 void bdb_close(struct bdb **self); /* writes a checkpoint before closing; accepts NULL */
 
 /* One of the tables given to bdb_open. Its file has the same name. */
@@ -41,8 +44,8 @@ void bdb_abort(struct bdb_txn **txn); /* accepts NULL */
 /* bdb_commit, and then bdb_checkpoint. */
 int bdb_commit_durably(struct bdb_txn **txn);
 
-/* Leave the open transaction to another thread, which may put and delete, and must end it. `finish`
- * returns when it has. */
+/* Leave the open transaction to another thread, which may put and delete, and must end it.
+ * Without a transaction, that thread may call bdb_wipe_step. `finish` returns when it is done. */
 void bdb_lend(struct bdb *self, void (*finish)(void *ud), void *ud);
 bool bdb_is_lent(const struct bdb *self);
 /* Call `finish` if the database is lent. All calls that read or write do this first, unless they
@@ -65,6 +68,13 @@ int bdb_walk(struct bdb_table *table, struct span prefix, bdb_visit_fn *visit, v
 /* Write changed pages, so that recovery is short, and remove log files that are not needed. Call it
  * every few seconds. */
 int bdb_checkpoint(struct bdb *self);
+
+/* Take a short step towards destroying all earlier values of the wipeable tables, and the folders
+ * DIR.bad-*. No transaction may be open. Returns ERR_AGAIN if more steps follow; until then, the
+ * wipeable tables must not change. Returns 0 when the wipe is on stable storage. Another error ends
+ * the wipe, for example ERR_STORAGE_FULL. If the database itself has failed, its next call fails,
+ * too. */
+int bdb_wipe_step(struct bdb *self);
 
 /* A write that finds no space takes the reserved space. If that is gone, too, it ends the use of
  * the database. So ask first. For an urgent write, which lets the owner free disk space, this gives

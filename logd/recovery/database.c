@@ -29,10 +29,13 @@ enum {
     STATE_LIGHT_BYTES = 1024,     /* a save of this size is always worth it */
     STATE_LOG_PER_BYTE = 4,       /* for each further byte, the log must grow by so many */
     STATE_PARTIAL_SWEEPS_MAX = 9, /* in a row */
+    STATE_WIPEABLE_TABLES = 2,    /* the first ones of database_tables */
 };
 
+static const uint64_t WIPE_FLAG = UINT64_C(1) << 63; /* marks the numbers of database_wipe */
+
 /* A save goes through these stages. Each step hands at most one transaction to the writer. */
-enum stage { STAGE_IDLE, STAGE_CONTROL, STAGE_REVISION, STAGE_SWEEP, STAGE_CHECKPOINT };
+enum stage { STAGE_IDLE, STAGE_CONTROL, STAGE_REVISION, STAGE_SWEEP, STAGE_CHECKPOINT, STAGE_WIPE };
 
 struct database {
     struct logd *logd;
@@ -53,7 +56,11 @@ struct database {
     unsigned partial_sweeps; /* since the last one that has left out no stream */
     uint64_t sweeps_begun;
     uint64_t sweeps_done;
-    int load_error; /* error of a visit; needed because bdb_walk does not return it */
+    uint64_t wipe_sweep;  /* a wipe is to follow this sweep */
+    uint64_t wiped_sweep; /* the last sweep that a complete wipe has followed */
+    int wipe_result;      /* of the last step; the writer's thread sets it */
+    int wipe_error;       /* why the last wipe has failed; 0: it has not */
+    int load_error;       /* error of a visit; needed because bdb_walk does not return it */
     struct buf value;
     struct buf forgotten;  /* keys of streams whose rows are to be deleted */
     uint64_t urgent_sweep; /* the last number that database_hurry has returned */
@@ -97,10 +104,12 @@ int database_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool
     list_init(&self->sweep);
     chore_init(&self->rest, database_save_rest, self);
     const char *path = STR_FORMAT(4100, "%s/db", dir); /* data_dir has at most 4,000 characters */
-    int error = bdb_open(path, cache_bytes, database_tables, ret_rebuilt, &self->bdb);
+    int error = bdb_open_wipeable(path, cache_bytes, database_tables, STATE_WIPEABLE_TABLES,
+                                  ret_rebuilt, &self->bdb);
     /* Without a database, logd could not start, and so could never make room. */
     while (error == ERR_STORAGE_FULL && journal_give_room(STR_FORMAT(4100, "%s/journal", dir))) {
-        error = bdb_open(path, cache_bytes, database_tables, ret_rebuilt, &self->bdb);
+        error = bdb_open_wipeable(path, cache_bytes, database_tables, STATE_WIPEABLE_TABLES,
+                                  ret_rebuilt, &self->bdb);
     }
     if (error == 0) {
         self->writer = db_writer_new(self->bdb, logd->loop, &self->rest);
@@ -345,9 +354,16 @@ uint64_t database_hurry(struct database *self)
     return database_demand_sweep(self);
 }
 
+uint64_t database_wipe(struct database *self)
+{
+    self->wipe_sweep = database_hurry(self);
+    return self->wipe_sweep | WIPE_FLAG;
+}
+
 bool database_has_saved(const struct database *self, uint64_t number)
 {
-    return self->sweeps_done >= number;
+    return ((number & WIPE_FLAG) != 0 ? self->wiped_sweep : self->sweeps_done) >=
+           (number & ~WIPE_FLAG);
 }
 
 bool database_has_stream(struct database *self, const struct stream *stream)
@@ -359,7 +375,8 @@ bool database_is_dirty(const struct database *self)
 {
     return !list_is_empty(&self->logd->unsaved_control) ||
            !list_is_empty(&self->logd->unsaved_offsets) || self->is_sweeping || self->is_hurried ||
-           self->revision != self->revision_saved || self->forgotten.size != 0;
+           self->revision != self->revision_saved || self->forgotten.size != 0 ||
+           self->wiped_sweep < self->wipe_sweep;
 }
 
 /* --- saving --- */
@@ -601,7 +618,31 @@ static void database_end_sweep(struct database *self)
     self->saved_position = self->sweep_position;
     self->revision_saved = self->revision_written;
     (*self->logd->count.checkpoints)++;
+    if (self->wiped_sweep < self->wipe_sweep && self->wipe_sweep <= self->sweeps_done) {
+        self->stage = STAGE_WIPE;
+        self->wipe_result = ERR_AGAIN;
+    }
     release_note(self->logd->release);
+}
+
+/* Hand the next step of the wipe to the writer, or end the wipe. Nothing is saved meanwhile. After
+ * an error, the next sweep begins the wipe again. */
+static void database_continue_wipe(struct database *self)
+{
+    int error = self->wipe_result;
+    if (error == ERR_AGAIN) {
+        db_writer_wipe(self->writer, &self->wipe_result);
+        return;
+    }
+    if (error == 0) {
+        self->wiped_sweep = self->sweeps_done;
+    } else if (error != self->wipe_error) {
+        log_warn("old values cannot be erased from the database",
+                 "error=%s reason=\"%s\" action=\"trying again after each checkpoint\"",
+                 err_name(error), err_reason(error));
+    }
+    self->wipe_error = error;
+    self->stage = STAGE_IDLE;
 }
 
 static bool database_lacks_room(const struct database *self)
@@ -617,6 +658,10 @@ static int database_step(struct database *self)
     }
     if (self->stage == STAGE_CHECKPOINT) {
         database_end_sweep(self);
+        return 0;
+    }
+    if (self->stage == STAGE_WIPE) {
+        database_continue_wipe(self);
         return 0;
     }
     if (database_has_saved(self, self->urgent_sweep) && database_lacks_room(self)) {

@@ -43,6 +43,10 @@ void database_forget(struct database *self, uint64_t log_group);
 /* Save everything soon, and write it to stable storage. Returns a number. When database_has_saved
  * returns true for this number, everything up to now is on stable storage. */
 uint64_t database_hurry(struct database *self);
+/* Like database_hurry. When this save is done, no file of the database has an earlier value of
+ * `streams` or `groups`, and the folders db.bad-* are deleted. Without disk room, it waits, while
+ * other saves go on. So its number is only for database_has_saved, and not for comparisons. */
+uint64_t database_wipe(struct database *self);
 bool database_has_saved(const struct database *self, uint64_t number);
 /* Is the stream's current state committed? This may wait for the transaction that has it. */
 bool database_has_stream(struct database *self, const struct stream *stream);

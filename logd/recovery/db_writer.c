@@ -27,6 +27,7 @@ struct db_writer {
     struct buf spare; /* see db_writer_lend */
     struct bdb_txn *txn;
     bool with_checkpoint;
+    int *wipe_result; /* not NULL: the work is a step of a wipe */
     int error;
 };
 
@@ -50,9 +51,8 @@ static void take_larger(struct buf *to, struct buf *from)
 }
 
 /* @thread any */
-static void write_changes(void *ud)
+static void write_changes(struct db_writer *self)
 {
-    struct db_writer *self = ud;
     int error = 0;
     LIST_POP_EACH (struct change, change, &self->changes, link) {
         struct span key = buf_span(&change->key);
@@ -71,6 +71,18 @@ static void write_changes(void *ud)
     }
     bdb_abort(&self->txn);
     self->error = error;
+}
+
+/* @thread any */
+static void run_work(void *ud)
+{
+    struct db_writer *self = ud;
+    if (self->wipe_result != NULL) {
+        *self->wipe_result = bdb_wipe_step(self->bdb);
+        self->wipe_result = NULL;
+    } else {
+        write_changes(self);
+    }
 }
 
 static void wait_for_thread(void *ud)
@@ -95,7 +107,7 @@ struct db_writer *db_writer_new(struct bdb *bdb, struct loop *loop, struct chore
     }
     struct db_writer *self = MEM_NEW(struct db_writer);
     *self = (struct db_writer){.bdb = bdb, .loop = loop, .then = then, .workers = workers};
-    self->work = (struct work){.run = write_changes, .done = on_written, .ud = self};
+    self->work = (struct work){.run = run_work, .done = on_written, .ud = self};
     list_init(&self->changes);
     return self;
 }
@@ -164,6 +176,14 @@ int db_writer_start(struct db_writer *self, bool with_checkpoint)
         workers_add(self->workers, &self->work);
     }
     return error;
+}
+
+void db_writer_wipe(struct db_writer *self, int *ret_result)
+{
+    bdb_take_back(self->bdb);
+    self->wipe_result = ret_result;
+    bdb_lend(self->bdb, wait_for_thread, self);
+    workers_add(self->workers, &self->work);
 }
 
 int db_writer_finish(struct db_writer *self)

@@ -29,6 +29,9 @@ void db_writer_lend(struct db_writer *self, struct bdb_table *table, struct span
 void db_writer_reuse(struct db_writer *self, struct buf *value);
 /* Write the changes. Until that is done, the database is lent. Errors as bdb_begin. */
 int db_writer_start(struct db_writer *self, bool with_checkpoint);
+/* Call bdb_wipe_step in the thread. Until that is done, the database is lent. *ret_result is valid
+ * after db_writer_finish. */
+void db_writer_wipe(struct db_writer *self, int *ret_result);
 /* Wait for the last transaction, and return its result. */
 int db_writer_finish(struct db_writer *self);
 

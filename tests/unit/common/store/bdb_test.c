@@ -16,6 +16,7 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 #include "common/store/bdb.h"
 #include "common/store/bdb_room.h"
 
@@ -711,6 +712,30 @@ static void fill_disk(const char *disk)
     while (write(fd, zeros, sizeof(zeros)) > 0) {
     }
     ck_assert_int_eq(close(fd), 0);
+}
+
+TEST(a_wipe_on_a_full_disk_ends_without_harm_and_succeeds_with_room)
+{
+    const char *disk = test_folder();
+    if (!mount_small_disk(disk)) {
+        return;
+    }
+    struct bdb *bdb CLOSED_BY(bdb_close) = NULL;
+    bool rebuilt = true;
+    const char *dir = STR_FORMAT(256, "%s/db", disk);
+    ck_assert_int_eq(bdb_open_wipeable(dir, 0, names, 2, &rebuilt, &bdb), 0);
+    put_ok(bdb, table_ok(bdb, "streams"), "key", "value");
+    ck_assert_int_eq(bdb_wipe_step(bdb), ERR_AGAIN);
+    ck_assert_int_eq(bdb_wipe_step(bdb), ERR_AGAIN);
+    fill_disk(disk);
+    ck_assert_int_eq(bdb_wipe_step(bdb), ERR_STORAGE_FULL);
+    ck_assert_int_eq(unlink(STR_FORMAT(256, "%s/other", disk)), 0);
+    int error = ERR_AGAIN;
+    while (error == ERR_AGAIN) {
+        error = bdb_wipe_step(bdb);
+    }
+    ck_assert_int_eq(error, 0);
+    check_value(table_ok(bdb, "streams"), NULL, "key", "value");
 }
 
 TEST(a_write_succeeds_although_the_disk_was_filled_after_the_check_for_room)
