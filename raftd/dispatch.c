@@ -116,6 +116,7 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
 static bool only_reads(const struct bus_message *message)
 {
     return message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION ||
+           message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ERASURES ||
            (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER &&
             cluster_view(message->meta).op == RAILGUN__CLUSTER__OP__STATUS);
 }

@@ -3,9 +3,11 @@
 
 #include <inttypes.h>
 
+#include "common/base/clock.h"
 #include "common/http/prometheus.h"
 #include "common/wire/client.view.h"
 #include "common/wire/report.view.h"
+#include "raftd/health/erasures.h"
 #include "raftd/health/reasons.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
@@ -51,6 +53,13 @@ void gauges_put_health(void *ud, struct buf *out)
     reconciler_put_metrics(raftd_reconciler(ud), out);
 }
 
+static uint64_t erasure_age_s(const struct cluster_mode *mode)
+{
+    uint64_t since_us = mode->erasures.since_us;
+    uint64_t now_us = clock_real_us();
+    return since_us != 0 && now_us > since_us ? (now_us - since_us + 999999) / 1000000 : 0;
+}
+
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
     struct verdict_view verdict = verdict_view(verdict_of(ud));
@@ -77,6 +86,11 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Streams of the cluster that have no leader.");
     metrics_put(out, "railgun_streams_lacking_replicas", verdict.incomplete,
                 "Streams of the cluster with a replica that is missing or catching up.");
+    const struct cluster_mode *mode = catalog_mode(raftd_catalog(ud));
+    metrics_put(out, "railgun_erasure_age_seconds", erasure_age_s(mode),
+                "Age of the oldest unfinished erasure; 0: there is none.");
+    metrics_put(out, "railgun_erasure_overdue", erasures_are_overdue(mode, clock_real_us()),
+                "1 if an erasure has taken longer than erase_within.");
 }
 
 void gauges_add(struct metrics *metrics, struct raftd *raftd)

@@ -13,7 +13,7 @@
 
 /* The sections of --help. A command that is in none is listed at the end. */
 static const char *const sections[][2] = {
-    {"Streams and Kafka topics", "stream pub read timer dedup events mirror amqp"},
+    {"Streams and Kafka topics", "stream pub read timer dedup erasure events mirror amqp"},
     {"Tables", "get put del keys"},
     {"Consumers", "consume group queue dlq pipe push"},
     {"Ephemeral messages and requests", "es req reply"},

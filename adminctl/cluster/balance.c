@@ -47,6 +47,10 @@ static void put_settings(struct output *out, const struct ctl *ctl,
     output_number(out, "leaves", settings->leaves);
     uint64_t rate = settings->has_copy_rate ? settings->copy_rate : CLUSTER_COPY_RATE;
     output_number_as(out, "copy_rate", rate, STR_FORMAT(40, "%s/s", BYTES_TEXT(rate)));
+    uint64_t within_ms =
+        settings->has_erase_within_ms ? settings->erase_within_ms : CLUSTER_ERASE_WITHIN_MS;
+    output_number_as(out, ctl->format == OUTPUT_JSON ? "erase_within_ms" : "erase_within",
+                     within_ms, DURATION_TEXT(within_ms));
 }
 
 /* --- cluster plan --- */
@@ -206,6 +210,10 @@ static bool setting_read(const char *word, Railgun__ClusterSettings *settings)
         settings->has_repair_after_ms = 1;
         return str_to_duration_ms(value, &settings->repair_after_ms) == 0;
     }
+    if (span_is(name, "erase_within") || span_is(name, "erase-within")) {
+        settings->has_erase_within_ms = 1;
+        return str_to_duration_ms(value, &settings->erase_within_ms) == 0;
+    }
     if (span_is(name, "copy_rate") || span_is(name, "copy-rate")) {
         bool has_unit = value.size > 2 && memcmp(value.data + value.size - 2, "/s", 2) == 0;
         value.size -= has_unit ? 2 : 0;
@@ -225,6 +233,12 @@ static bool setting_read(const char *word, Railgun__ClusterSettings *settings)
     return true;
 }
 
+static uint64_t given_erase_within_ms = UINT64_MAX;
+static const struct option_spec cluster_set_specs[] = {
+    {"erase-within", 0, OPTION_DURATION, &given_erase_within_ms, "TIME",
+     "the same as erase_within=TIME"},
+};
+
 static int cluster_set(struct ctl *ctl)
 {
     Railgun__ClusterSettings settings = RAILGUN__CLUSTER_SETTINGS__INIT;
@@ -232,13 +246,20 @@ static int cluster_set(struct ctl *ctl)
     for (int i = 0; i < ctl->argument_count; i++) {
         if (!setting_read(ctl->arguments[i], &settings)) {
             return ctl_usage("cluster set: give repair_after=TIME, balance=on, balance=off, "
-                             "leaves=N or copy_rate=SIZE, not '%s'",
+                             "leaves=N, copy_rate=SIZE or erase_within=TIME, not '%s'",
                              ctl->arguments[i]);
         }
     }
+    if (given_erase_within_ms != UINT64_MAX) {
+        if (settings.has_erase_within_ms) {
+            return ctl_usage("cluster set: give erase_within only once");
+        }
+        settings.has_erase_within_ms = 1;
+        settings.erase_within_ms = given_erase_within_ms;
+    }
+    bool changes = ctl->argument_count != 0 || settings.has_erase_within_ms;
     int result = send_request(ctl, RAILGUN__CLUSTER__OP__SET, &settings,
-                              ctl->argument_count != 0 ? "change the settings" : "get the settings",
-                              &answer);
+                              changes ? "change the settings" : "get the settings", &answer);
     if (result != 0) {
         return result;
     }
@@ -255,7 +276,8 @@ const struct command balance_commands[] = {
              "`down` counts towards repair_after.",
      .run = cluster_plan},
     {.usage =
-         "adminctl cluster set [repair_after=TIME] [balance=on|off] [leaves=N] [copy_rate=SIZE]",
+         "adminctl cluster set [repair_after=TIME] [balance=on|off] [leaves=N] [copy_rate=SIZE] "
+         "[erase_within=TIME]",
      .summary = "show or change the settings of the cluster",
      .help =
          "Change settings of the whole cluster, and show all of them.\nrepair_after: the "
@@ -263,7 +285,9 @@ const struct command balance_commands[] = {
          "15m).\nbalance: move replicas and leaders so that the nodes have equal loads "
          "(default on).\nleaves: how many nodes each node talks to directly; an even number "
          "from 2 to 1000 (default 16).\ncopy_rate: how many bytes per second each node may copy "
-         "for new or lagging replicas; balancing gets half of it; 1M to 16G (default 64M).",
+         "for new or lagging replicas; balancing gets half of it; 1M to 16G (default "
+         "64M).\nerase_within: an erasure is overdue after this time; 1s to 7d (default 15m).",
+     OPTIONS(cluster_set_specs),
      .arguments = {0, OPTIONS_ARGUMENTS_MAX},
      .run = cluster_set},
     {0},

@@ -51,8 +51,8 @@ static int stream_ls(struct ctl *ctl)
 const struct command stream_commands[] = {
     {.usage = "adminctl stream VERB ...",
      .summary = "create, list, change and delete streams",
-     .order = "ensure plan ls info set lock unlock move verify repair purge remove end-transaction "
-              "export import backup restore freeze delete undelete"},
+     .order = "ensure plan ls info set lock unlock move verify repair purge remove erase "
+              "end-transaction export import backup restore freeze delete undelete"},
     {.usage = "adminctl stream ls [--prefix TEXT] [--deleted]",
      .summary = "list streams",
      .help = "List the streams by name, with kind, size, limits, working replicas and last write. "

@@ -164,7 +164,8 @@ const struct command purge_commands[] = {
     {.usage = "adminctl stream remove NAME --offsets RANGE|--key KEY|--filter MATCHERS --yes NAME",
      .summary = "remove single records",
      .help = "Remove records anywhere in a stream. The other records keep their offsets. Readers "
-             "and consumers are not told.\nThe bytes are not erased: see docs/use/tables.md.",
+             "and consumers are not told.\nThe bytes may stay on the disks: `stream erase` "
+             "destroys them.",
      .confirm = "repeat the stream's name to confirm: this cannot be undone",
      OPTIONS(stream_remove_specs),
      PARTITIONS(.sums = "removed", .offsets = "offsets before",

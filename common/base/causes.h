@@ -20,6 +20,10 @@
 #define PHRASE_OF_RECORD         " of the batch: "
 #define PHRASE_FOREIGN_ORIGIN    "may not call"
 #define PHRASE_RUN_WAITS         "a run is still to be stored"
+#define PHRASE_OUTPUTS_WAIT      "wait for this stream"
+#define ERASURE_OUTPUTS_WAIT                                                                       \
+    "outputs of transactions or runs of timers " PHRASE_OUTPUTS_WAIT ", and may have the key: "    \
+    "make the stream take them, and repeat the erasure"
 
 /* queues */
 #define PHRASE_HAS_CONSUMERS "has consumers"
@@ -60,6 +64,7 @@ enum cause {
     CAUSE_OF_RECORD,
     CAUSE_FOREIGN_ORIGIN,
     CAUSE_RUN_WAITS,
+    CAUSE_OUTPUTS_WAIT,
     CAUSE_HAS_CONSUMERS,
     CAUSE_HAS_MEMBERS,
     CAUSE_NOT_EMPTY,

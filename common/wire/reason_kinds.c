@@ -115,6 +115,9 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_MIRROR_SPLIT] = {"mirror_split", false,
                              "adminctl mirror info says which site has the outdated streams. Stop "
                              "its programs, save its last records, and delete those streams there"},
+    [REASON_ERASURE_OVERDUE] = {"erasure_overdue", false,
+                                "adminctl erasure status says what is left; see "
+                                "docs/operate/erase.md"},
     [REASON_CLOCK_WRONG] = {"clock_wrong", false, "set the clock of node #, best with NTP"},
     [REASON_CERTIFICATE_UNUSABLE] = {"certificate_unusable", false,
                                      "replace the files on node #, or set its clock if that is "

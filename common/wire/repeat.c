@@ -48,6 +48,14 @@ static unsigned of_transact(struct span body)
     return transact_view(body).op == RAILGUN__TRANSACT__OP__LIST ? REPEAT_READS : REPEAT_IDEMPOTENT;
 }
 
+/* Another erasure of the same removed records does no harm. */
+static unsigned of_erase(struct span body)
+{
+    struct erase_view erase = erase_view(body);
+    bool removes = erase.ranges.count + erase.keys.count != 0 || erase.has_filter || erase.all;
+    return removes ? ALONE | REPEAT_REMOVES : REPEAT_IDEMPOTENT;
+}
+
 /* The other operations are publishes. */
 static unsigned of_timers(struct span body)
 {
@@ -143,12 +151,15 @@ static const struct row {
     {BUS(CATALOG_UNDELETE), BODY(UNDELETE), .traits = REPEAT_STAMPED | REPEAT_IDEMPOTENT},
     {BUS(CATALOG_LOCK), BODY(LOCK), .traits = REPEAT_STAMPED | REPEAT_IDEMPOTENT},
     {BUS(CATALOG_DELETE), BODY(DELETE), .traits = REPEAT_STAMPED | REPEAT_REMOVES},
+    {BUS(CATALOG_ERASE), .traits = REPEAT_IDEMPOTENT},
+    {BUS(CATALOG_ERASURES), BODY(ERASURES), .traits = REPEAT_READS},
     {BUS(CATALOG_ROSTER), .traits = REPEAT_STAMPED},
     {BUS(CATALOG_ACCESS), BODY(ACCESS), .traits_of = of_access},
     {BUS(CATALOG_CLUSTER), BODY(CLUSTER), .traits_of = of_cluster},
     /* others */
     {BUS(STATUS), .traits = REPEAT_READS},
     {BUS(CONNECTIONS), .traits = REPEAT_IDEMPOTENT},
+    {.field = BODY(ERASE), .traits_of = of_erase},
     {.field = BODY(PING), .traits = REPEAT_READS},
     {.field = BODY(PREVIEW), .traits = REPEAT_READS},
 };

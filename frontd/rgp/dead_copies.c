@@ -12,28 +12,10 @@
 #include "common/wire/fields.h"
 
 #include "frontd/catalog/catalog.h"
-#include "frontd/rgp/errand.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
 enum { RANGES_AT_ONCE = 4000 }; /* a frame may have 4,096 repeated elements */
-
-struct removal {
-    struct errand errand;
-    struct buf request; /* the client's Remove */
-    struct buf stream;
-    struct uuid stream_id;
-    uint64_t removed;      /* the count of records, or of one group's dead letters if higher */
-    struct ranges *chosen; /* offsets in the stream to which the request may apply */
-    uint64_t kept;         /* with `keep`: the matches that are left */
-    /* Of the group whose turn it is: */
-    struct buf group;
-    struct buf dlq;
-    struct ranges *originals; /* offsets in the stream that may be dead letters to drop */
-    struct ranges *found;     /* offsets in the dead-letter stream of the copies that match */
-    struct ranges *copies;    /* those of them that are known to be from this stream */
-    struct ranges *letters;   /* offsets in the stream that are to be dropped */
-};
 
 static errand_step_fn next_group;
 
@@ -67,6 +49,18 @@ static bool has_failed(struct removal *self)
     return error != 0;
 }
 
+static struct span dlq_of(const struct catalog_group *group)
+{
+    return dlq_spec_view(group_spec_view(group->spec).dlq).stream;
+}
+
+static const struct catalog_group *find_group(const struct removal *self, struct span name)
+{
+    const struct session *session = self->errand.session;
+    return catalog_find_group(session->frontd->catalog,
+                              session_stream(session, buf_span(&self->stream)), name);
+}
+
 /* Returns the stream's next group after `after` that has a dead-letter stream, or NULL. The relay
  * of AMQP does not count: it has messages for other queues. */
 static const struct catalog_group *group_after(struct session *session, struct span stream,
@@ -75,7 +69,7 @@ static const struct catalog_group *group_after(struct session *session, struct s
     const struct catalog_group *group;
     while ((group = catalog_next_group(session->frontd->catalog, session->namespace_, stream, after,
                                        stream, span_of(""))) != NULL) {
-        *ret_dlq = dlq_spec_view(group_spec_view(group->spec).dlq).stream;
+        *ret_dlq = dlq_of(group);
         if (ret_dlq->size != 0 && ret_dlq->data[0] != '_') {
             return group;
         }
@@ -86,9 +80,10 @@ static const struct catalog_group *group_after(struct session *session, struct s
 
 static void finish(struct removal *self)
 {
-    LOCAL_BUF(body);
-    errand_reply(&self->errand, BODY(REMOVE_OK),
-                 VIEW_WRITE(&body, remove_ok, WITH(removed, self->removed)));
+    if (self->copies_at == 0) {
+        buf_reset(&self->group);
+    }
+    errand_then(&self->errand, self->then);
 }
 
 /* --- removing --- */
@@ -154,7 +149,7 @@ static void on_letters(struct errand *errand)
         return;
     }
     struct dead_letters_ok_view page = dead_letters_ok_view(answer_of(self));
-    bool is_by_offsets = request_of(self).ranges.count != 0;
+    bool is_by_offsets = request_of(self).ranges.count != 0 && self->copies_at == 0;
     uint64_t last = 0;
     struct range run;
     VIEW_EACH (dead_letter, letter, page.items) {
@@ -186,27 +181,49 @@ static void ask_matches(struct removal *self, const struct buf *stream, uint64_t
     errand_then(&self->errand, next);
 }
 
-/* Returns the offset of the record that this one is a copy of; 0: it is not from this group. */
-static uint64_t original_of(const struct removal *self, const struct batch_record *copy)
+/* Returns the offset of the record that this one is a copy of; 0: it is not from this stream. Sets
+ * the group that has made the copy. */
+static uint64_t original_of(const struct removal *self, const struct batch_record *copy,
+                            struct span *ret_group)
 {
-    unsigned equal_names = 0;
+    bool is_ours = false;
     uint64_t offset = 0;
     struct span name;
     struct span value;
     for (struct span rest = copy->raw; batch_header_next(&rest, &name, &value) == 1;) {
-        equal_names += span_is(name, "rg-dlq-stream") && span_equal(value, buf_span(&self->stream));
-        equal_names += span_is(name, "rg-dlq-group") && span_equal(value, buf_span(&self->group));
+        is_ours |= span_is(name, "rg-dlq-stream") && span_equal(value, buf_span(&self->stream));
+        *ret_group = span_is(name, "rg-dlq-group") ? value : *ret_group;
         if (span_is(name, "rg-dlq-offset") && str_to_u64(value, &offset) != 0) {
             return 0;
         }
     }
-    return equal_names == 2 ? offset : 0;
+    return is_ours ? offset : 0;
 }
 
 /* An earlier stream may have had this name. But the ID of a copy begins with that of its stream. */
 static bool has_our_id(const struct removal *self, const struct batch_record *copy)
 {
     return span_begins_with(copy->id, span_of(UUID_TEXT(&self->stream_id)));
+}
+
+/* Is it a copy from our stream by a group that has since been deleted, or that now has another
+ * dead-letter stream? No group's turn would find such a copy. */
+static bool is_orphan(const struct removal *self, const struct batch_record *copy, struct span by)
+{
+    const struct catalog_group *group = find_group(self, by);
+    return has_our_id(self, copy) &&
+           (group == NULL || !span_equal(dlq_of(group), buf_span(&self->dlq)));
+}
+
+/* The whole dead-letter stream is searched. */
+static void end_search(struct removal *self)
+{
+    if (request_of(self).ranges.count != 0) { /* also dead letters whose copy is elsewhere */
+        RANGE_EACH (run, self->chosen) {
+            ranges_set(self->originals, run.first, run.last, 0);
+        }
+    }
+    ask_letters(self, 1);
 }
 
 static void on_copies(struct errand *errand)
@@ -221,8 +238,15 @@ static void on_copies(struct errand *errand)
     for (struct batch_record copy; batch_next(&rest, &copy) == 1; at++) {
         uint64_t skip = 0;
         at += view_next_number(&page.skips, &skip) ? skip : 0;
-        uint64_t original = original_of(self, &copy);
+        struct span group = {0};
+        uint64_t original = original_of(self, &copy, &group);
         if (!ranges_find(self->chosen, original, &(struct range){0})) {
+            continue;
+        }
+        if (!span_equal(group, buf_span(&self->group))) {
+            if (is_orphan(self, &copy, group)) {
+                ranges_set(self->copies, at, at, 0);
+            }
             continue;
         }
         ranges_set(self->originals, original, original, 0);
@@ -231,9 +255,12 @@ static void on_copies(struct errand *errand)
             ranges_set(self->copies, at, at, 0);
         }
     }
-    if (page.next_offset < page.end_offset) {
+    if (page.next_offset >= page.end_offset) {
+        end_search(self);
+    } else if (self->until_ms == 0 || loop_now_ms(errand->session->frontd->loop) < self->until_ms) {
         ask_matches(self, &self->dlq, page.next_offset, on_copies);
     } else {
+        self->copies_at = page.next_offset;
         ask_letters(self, 1);
     }
 }
@@ -261,29 +288,58 @@ static void on_kept(struct errand *errand)
 
 /* --- the request --- */
 
+/* Search the group's dead-letter stream from this offset on; 0: from the first. */
+static void search_group(struct removal *self, struct span group, struct span dlq, uint64_t from)
+{
+    buf_set(&self->group, group);
+    buf_set(&self->dlq, dlq);
+    self->copies_at = 0;
+    ranges_clear(self->found);
+    ranges_clear(self->originals);
+    if (session_stream(self->errand.session, dlq) != NULL) {
+        ask_matches(self, &self->dlq, from, on_copies);
+    } else {
+        end_search(self);
+    }
+}
+
 static void next_group(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
     struct span dlq;
     const struct catalog_group *group =
         group_after(errand->session, buf_span(&self->stream), buf_span(&self->group), &dlq);
-    if (group == NULL) {
+    if (group == NULL || self->copies_at != 0) {
         finish(self);
-        return;
-    }
-    buf_set(&self->group, group->name);
-    buf_set(&self->dlq, dlq);
-    ranges_clear(self->found);
-    ranges_clear(self->originals);
-    if (request_of(self).ranges.count != 0) { /* also dead letters whose copy is elsewhere */
-        RANGE_EACH (run, self->chosen) {
-            ranges_set(self->originals, run.first, run.last, 0);
-        }
-    }
-    if (session_stream(errand->session, dlq) != NULL) {
-        ask_matches(self, &self->dlq, 0, on_copies);
     } else {
-        ask_letters(self, 1);
+        search_group(self, group->name, dlq, 0);
+    }
+}
+
+/* Go on where the search has paused, unless that group is gone. */
+static void resume_group(struct errand *errand)
+{
+    struct removal *self = removal_of(errand);
+    const struct catalog_group *group = find_group(self, buf_span(&self->group));
+    if (group != NULL && dlq_of(group).size != 0) {
+        search_group(self, group->name, dlq_of(group), self->copies_at);
+    } else {
+        self->copies_at = 0;
+        next_group(errand);
+    }
+}
+
+/* The request's ranges must be valid. */
+static void choose_offsets(struct removal *self)
+{
+    struct remove_view request = request_of(self);
+    uint64_t before = request.has_before ? min_u64(request.before, INT64_MAX) : INT64_MAX;
+    ranges_clear(self->chosen);
+    if (request.ranges.count == 0 && before > 1) {
+        ranges_set(self->chosen, 1, before - 1, 0);
+    }
+    VIEW_EACH (offset_range, range, request.ranges) {
+        ranges_set(self->chosen, range.first, range.last, 0);
     }
 }
 
@@ -291,20 +347,18 @@ static void on_removed(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
     const struct errand_answer *answer = &errand->answers[0];
-    if (answer->error != 0 || remove_ok_view(answer_of(self)).resume.size != 0) {
+    if (answer->error != 0) {
         errand_reply(errand, answer->type, answer_of(self));
         return;
     }
-    struct remove_view request = request_of(self); /* logd has checked it */
-    uint64_t before = request.has_before ? min_u64(request.before, INT64_MAX) : INT64_MAX;
     self->removed = remove_ok_view(answer_of(self)).removed;
-    if (request.ranges.count == 0 && before > 1) {
-        ranges_set(self->chosen, 1, before - 1, 0);
+    buf_set(&self->resume, remove_ok_view(answer_of(self)).resume);
+    if (self->resume.size != 0) {
+        finish(self);
+        return;
     }
-    VIEW_EACH (offset_range, range, request.ranges) {
-        ranges_set(self->chosen, range.first, range.last, 0);
-    }
-    if (request.keep != 0) {
+    choose_offsets(self); /* logd has checked the request */
+    if (request_of(self).keep != 0) {
         ask_matches(self, &self->stream, 0, on_kept);
     } else {
         errand_then(errand, next_group);
@@ -313,14 +367,44 @@ static void on_removed(struct errand *errand)
 
 static void remove_records(struct errand *errand)
 {
-    errand_ask(errand, 0, BODY(REMOVE), buf_span(&removal_of(errand)->request));
+    struct removal *self = removal_of(errand);
+    if (self->is_for_erasure) {
+        errand_ask_as_server(errand, BODY(REMOVE), buf_span(&self->request));
+    } else {
+        errand_ask(errand, 0, BODY(REMOVE), buf_span(&self->request));
+    }
     errand_then(errand, on_removed);
 }
 
-static void release(struct errand *errand)
+void removal_run(struct removal *self, struct span fields, errand_step_fn *then)
+{
+    self->then = then;
+    self->removed = 0;
+    buf_set(&self->request, fields);
+    VIEW_WRITE(&self->request, remove, .stream = buf_span(&self->stream),
+               .stream_id = uuid_span(&self->stream_id), .resume = buf_span(&self->resume));
+    if (self->copies_at != 0) {
+        choose_offsets(self);
+    }
+    errand_then(&self->errand, self->copies_at != 0 ? resume_group : remove_records);
+}
+
+void removal_init(struct removal *self, const struct catalog_stream *stream)
+{
+    *self = (struct removal){.stream_id = stream->id,
+                             .chosen = ranges_new(),
+                             .found = ranges_new(),
+                             .originals = ranges_new(),
+                             .copies = ranges_new(),
+                             .letters = ranges_new()};
+    buf_set(&self->stream, stream->name);
+}
+
+void removal_release(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
     buf_release(&self->request);
+    buf_release(&self->resume);
     buf_release(&self->stream);
     buf_release(&self->group);
     buf_release(&self->dlq);
@@ -329,6 +413,15 @@ static void release(struct errand *errand)
     ranges_destroy(&self->found);
     ranges_destroy(&self->copies);
     ranges_destroy(&self->letters);
+}
+
+static void answer_remove(struct errand *errand)
+{
+    const struct removal *self = removal_of(errand);
+    LOCAL_BUF(body);
+    errand_reply(errand, BODY(REMOVE_OK),
+                 VIEW_WRITE(&body, remove_ok, WITH(removed, self->removed),
+                            .resume = buf_span(&self->resume)));
 }
 
 int dead_copies_take(struct session *session, const struct frame_view *view)
@@ -345,17 +438,12 @@ int dead_copies_take(struct session *session, const struct frame_view *view)
         return 0;
     }
     struct removal *self = MEM_NEW(struct removal);
-    *self = (struct removal){.stream_id = stream->id,
-                             .chosen = ranges_new(),
-                             .found = ranges_new(),
-                             .originals = ranges_new(),
-                             .copies = ranges_new(),
-                             .letters = ranges_new()};
+    removal_init(self, stream);
+    self->then = answer_remove;
     buf_set(&self->request, view->body);
-    buf_set(&self->stream, stream->name);
-    int result = errand_begin(&self->errand, session, view, remove_records, release);
+    int result = errand_begin(&self->errand, session, view, remove_records, removal_release);
     if (result != 0) {
-        release(&self->errand);
+        removal_release(&self->errand);
         mem_free(self);
         return result;
     }

@@ -65,6 +65,10 @@ static void on_end(struct job *job)
     self->release(errand);
     answers_free(errand->answers, errand->answer_count);
     answers_free(self->awaited, self->count);
+    if (self->next != NULL) {
+        self->request->error =
+            ERR_TIMEOUT; /* the client has left: the audit log cannot know more */
+    }
     frontd_request_end(errand->session->frontd, self->request);
     mem_free(errand);
 }
@@ -109,8 +113,16 @@ void errand_then(struct errand *self, errand_step_fn *next)
     self->job->next = next;
 }
 
+struct request *errand_request(const struct errand *self)
+{
+    return self->job->request;
+}
+
 void errand_reply(struct errand *self, uint32_t type, struct span body)
 {
+    if (type == RAILGUN__FRAME__BODY_ERROR) {
+        self->job->request->error = -(int) error_view(body).code; /* for the audit log */
+    }
     session_answer(self->job->request, type, body);
 }
 

@@ -38,6 +38,8 @@ void errand_ask(struct errand *self, size_t tag, uint32_t type, struct span body
 void errand_ask_as_server(struct errand *self, uint32_t type, struct span body);
 /* `next` also runs if nothing was asked. */
 void errand_then(struct errand *self, errand_step_fn *next);
+/* The client's request. */
+struct request *errand_request(const struct errand *self);
 /* `type` may be that of Error. */
 void errand_reply(struct errand *self, uint32_t type, struct span body);
 void errand_fail(struct errand *self, int error, const char *detail);

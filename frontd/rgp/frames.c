@@ -220,6 +220,19 @@ static size_t frame_plain_bytes(const struct frame_view *view)
     return view->body.size - batch.size + batch_plain_bytes(batch);
 }
 
+/* Does the frame go to the audit log? The server's own steps of a removal or an erasure do not,
+ * because the client's request has its line. */
+static bool frame_is_logged(const struct session *self, const struct frame_view *view,
+                            const struct frame_kind *kind)
+{
+    if (self->is_own_frame && (view->field == BODY(REMOVE) || view->field == BODY(DEAD_LETTERS) ||
+                               view->field == BODY(ERASE))) {
+        return false;
+    }
+    return kind->is_logged != NULL ? kind->is_logged(view->body)
+                                   : kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE;
+}
+
 int session_take(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     if (view->field == BODY(ES_PUBLISH) || view->field == BODY(REQUEST)) {
@@ -252,8 +265,7 @@ int session_take(struct session *self, const struct frame_view *view, struct pay
     result =
         kind->in_place != NULL ? kind->in_place(self, view, owner) : frame_handle(self, view, kind);
     /* a frame that waits, or was refused at once, has opened no request */
-    if ((kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE || kind->is_logged != NULL) &&
-        self->request_count > open && (kind->is_logged == NULL || kind->is_logged(view->body))) {
+    if (self->request_count > open && frame_is_logged(self, view, kind)) {
         frame_log(self, view, kind);
     }
     if (result >= 0 && is_limited) {

@@ -103,6 +103,12 @@ static bool lock_is_logged(struct span body)
     return lock_view(body).paths.count != 0;
 }
 
+static bool erasures_is_logged(struct span body)
+{
+    (void) body;
+    return false;
+}
+
 static bool restore_is_logged(struct span body)
 {
     (void) body;
@@ -156,6 +162,9 @@ static const struct frame_kind kinds[] = {
                      .has_scope = true},
     [BODY(REMOVE)] = {ACCESS_MANAGE, ABOUT_STREAM,
                       .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .check = check_remove}},
+    [BODY(ERASE)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_erase},
+    [BODY(ERASURES)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_erasures,
+                        .is_logged = erasures_is_logged},
     [BODY(TRANSACT)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_transact},
     [BODY(RESTORE)] = {ACCESS_MANAGE, ABOUT_STREAM, .in_place = handle_restore,
                        .is_logged = restore_is_logged},
@@ -203,6 +212,11 @@ const struct frame_kind *frame_kind_of(const struct frame_view *view)
         ACCESS_SUB, ABOUT_STREAM, .logd = {BUS(LOG_TRANSACT), .answer = BODY(TRANSACT_OK)}};
     static const struct frame_kind show_timers = {ACCESS_SUB, ABOUT_STREAM,
                                                   .in_place = handle_timers};
+    static const struct frame_kind all_erasures = {ACCESS_OPERATE, ABOUT_NOTHING,
+                                                   .handle = handle_erasures};
+    if (view->field == BODY(ERASURES) && erasures_view(view->body).stream.size == 0) {
+        return &all_erasures;
+    }
     if (view->field == BODY(TIMERS) && timers_only_asks(timers_view(view->body).op)) {
         return &show_timers;
     }

@@ -274,6 +274,18 @@ void audit_ensured(struct request *request, struct span answer)
     }
 }
 
+void audit_erased(struct request *request, struct span answer)
+{
+    struct erase_ok_view ok = erase_ok_view(answer);
+    if (request->audit == NULL) {
+        return;
+    }
+    buf_printf(&request->audit->text, " removed=%" PRIu64, ok.removed);
+    if (ok.erasure != 0) {
+        buf_printf(&request->audit->text, " erasure=%" PRIu64, ok.erasure);
+    }
+}
+
 void audit_outcome(struct audit_log *self, struct request *request)
 {
     struct audit *audit = request->audit;

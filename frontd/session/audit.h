@@ -26,6 +26,8 @@ void audit_item(struct request *request, struct span item);
 /* The request of audit_change was an Ensure with this EnsureOk. It is logged with its differences,
  * or not at all if it has changed nothing. */
 void audit_ensured(struct request *request, struct span answer);
+/* The request was an Erase with this EraseOk. It is logged with its count and its number. */
+void audit_erased(struct request *request, struct span answer);
 /* The request has ended: log it, if it was a change. */
 void audit_outcome(struct audit_log *self, struct request *request);
 

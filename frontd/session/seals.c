@@ -22,17 +22,37 @@ static bool changes_contents(const struct catalog_stream *stream, struct span bo
             CHANGES(compact_after_ms) || CHANGES(tombstone_ms) || CHANGES(timers));
 }
 
+/* How a frame removes records, in JetStream's terms. */
+struct removal_kind {
+    bool purges;     /* all records, the oldest ones, or those of some keys */
+    bool by_key;     /* or by a filter */
+    bool by_offsets; /* a deletion of single messages */
+};
+
+static struct removal_kind removal_kind_of(const struct frame_view *view)
+{
+    if (view->field == FRAME__REMOVE) {
+        bool by_offsets = remove_view(view->body).ranges.count != 0;
+        return (struct removal_kind){!by_offsets, !by_offsets, by_offsets};
+    }
+    if (view->field == FRAME__ERASE) {
+        struct erase_view erase = erase_view(view->body);
+        bool by_key = erase.keys.count != 0 || erase.has_filter;
+        return (struct removal_kind){by_key || erase.all, by_key,
+                                     erase.ranges.count != 0 || erase.all};
+    }
+    return (struct removal_kind){.purges = view->field == FRAME__PURGE};
+}
+
 /* JetStream purges by subject, which is a Remove by key or filter. Buckets are cleaned that way,
  * although they have deny_delete. In other streams, such a Remove also counts as a deletion. */
-static const char *removal_problem(const struct jet_object *config, const struct frame_view *view)
+static const char *removal_problem(const struct jet_object *config, struct removal_kind kind)
 {
-    bool is_remove = view->field == FRAME__REMOVE;
-    bool names_offsets = is_remove && remove_view(view->body).ranges.count != 0;
-    if (jet_flag(config, "deny_purge") && !names_offsets) {
+    if (jet_flag(config, "deny_purge") && kind.purges) {
         return "the stream has JetStream's setting deny_purge";
     }
-    if (jet_flag(config, "deny_delete") && is_remove &&
-        (names_offsets || !jet_flag(config, "allow_rollup_hdrs"))) {
+    if (jet_flag(config, "deny_delete") &&
+        (kind.by_offsets || (kind.by_key && !jet_flag(config, "allow_rollup_hdrs")))) {
         return "the stream has JetStream's setting deny_delete";
     }
     return NULL;
@@ -41,21 +61,22 @@ static const char *removal_problem(const struct jet_object *config, const struct
 int seals_check_frame(struct session *session, const struct frame_view *view)
 {
     bool is_ensure = view->field == FRAME__ENSURE;
+    bool is_last_step = view->field == FRAME__ERASE && session->is_own_frame; /* removes nothing */
+    struct removal_kind kind = removal_kind_of(view);
     /* The NATS gateway has made JetStream's own checks, and a copier follows its source. */
-    if ((!is_ensure && view->field != FRAME__PURGE && view->field != FRAME__REMOVE) ||
+    if ((!is_ensure && !kind.purges && !kind.by_offsets) || is_last_step ||
         session->outlet->serves_jetstream || session->mirror != NULL) {
         return 0;
     }
-    const struct catalog_stream *stream =
-        session_stream(session, is_ensure                     ? ensure_view(view->body).name
-                                : view->field == FRAME__PURGE ? purge_view(view->body).stream
-                                                              : remove_view(view->body).stream);
+    /* Purge, Remove and Erase begin with the stream, like an Erasures. */
+    const struct catalog_stream *stream = session_stream(
+        session, is_ensure ? ensure_view(view->body).name : erasures_view(view->body).stream);
     if (stream == NULL) {
         return 0;
     }
     LOCAL_OBJECT(config);
     jet_settings_read(&config, GATEWAY_STREAM, stream->spec);
-    const char *problem = is_ensure ? NULL : removal_problem(&config, view);
+    const char *problem = removal_problem(&config, kind);
     if (jet_flag(&config, "sealed") && (!is_ensure || changes_contents(stream, view->body))) {
         problem = JET_STREAM_IS_SEALED;
     }

@@ -66,6 +66,7 @@ static bool may_be_answered_from_state(uint16_t type)
            type == RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE ||
            type == RAILGUN__BUS_TYPE__BUS_CATALOG_UNDELETE ||
            type == RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK ||
+           type == RAILGUN__BUS_TYPE__BUS_CATALOG_ERASURES ||
            type == RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS;
 }
 

@@ -588,7 +588,7 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
                 (command->lock != NULL) + (command->lost != NULL) + (command->cluster != NULL) +
                 (command->access != NULL) + (command->replicas != NULL) + (command->mode != NULL) +
                 command->has_roster + command->has_steps + (command->amendment != NULL) +
-                (command->has_answer && command->cluster == NULL);
+                (command->erase != NULL) + (command->has_answer && command->cluster == NULL);
     if (parts != 1 || (self->node == 0) != (command->bootstrap != NULL)) {
         return ERR_BAD_FORMAT; /* only the first command sets the identity */
     }
@@ -644,7 +644,11 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
     }
     if (command->mode != NULL) {
         outcome->command = CATALOG_MODE;
-        return catalog_apply_mode(self, command->mode);
+        return catalog_apply_mode(self, command->mode, time.now_us);
+    }
+    if (command->erase != NULL) {
+        outcome->command = CATALOG_ERASE;
+        return catalog_apply_erase(self, command->erase, time.now_us, outcome);
     }
     if (command->amendment != NULL) {
         outcome->command = CATALOG_AMENDMENT;

@@ -129,6 +129,11 @@ bool catalog_dead_is_named(const struct ensure_decision *decision);
 bool catalog_timers_may_create(const struct catalog *self, const struct ensure_request *request,
                                bool *ret_has_one_replica);
 
+/* Find the streams whose records an erasure may choose by key: its stream, and that stream's table
+ * of timers. Returns their number. */
+size_t catalog_erasure_targets(const struct catalog *self, const Railgun__CatalogErase *message,
+                               uint64_t ret_log_groups[2]);
+
 /* --- changing --- */
 
 enum catalog_command {
@@ -146,6 +151,7 @@ enum catalog_command {
     CATALOG_ROSTER,
     CATALOG_STEPS,
     CATALOG_AMENDMENT,
+    CATALOG_ERASE,
     CATALOG_ANSWER,  /* it only keeps a result */
     CATALOG_NOTHING, /* the empty command */
 };

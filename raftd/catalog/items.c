@@ -216,7 +216,8 @@ void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
     pack_replicas(out, CATALOG_STREAM__FOUNDERS, self->founders.items, self->founders.count);
     VIEW_WRITE(out, catalog_stream, .grows = self->grows, .mirror_secret = secret,
                .former_name = buf_span(&self->former_name), .lowered = self->is_lowered,
-               .origins = buf_span(&self->origins), .changed_at = self->changed_at);
+               .origins = buf_span(&self->origins), .changed_at = self->changed_at,
+               .erasure = self->erasure);
     catalog_placement_pack(self->placement, out);
 }
 

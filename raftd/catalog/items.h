@@ -77,6 +77,7 @@ struct catalog_stream {
     uint64_t deleted_steady_us;
     struct buf former_name;           /* so that an Undelete with a new name can be repeated */
     struct buf origins;               /* as in CatalogStream */
+    uint64_t erasure;                 /* the number of its newest erasure; 0: none */
     uint64_t locked;                  /* fields that an Ensure does not change, one bit each */
     struct catalog_replicas founders; /* empty: the stream began with one replica, on node 1 */
     bool grows; /* its one founder is not the user's choice: it gets more replicas when it can */

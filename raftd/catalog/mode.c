@@ -35,7 +35,8 @@ void catalog_set_back(struct catalog *self)
     }
 }
 
-int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *message)
+int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *message,
+                       uint64_t now_us)
 {
     if (message->level > CLUSTER_LEVEL_NEWEST || message->hold > HOLD_REPLACED) {
         return ERR_BAD_FORMAT;
@@ -66,6 +67,7 @@ int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *m
         self->mode.mirrored_us = message->mirrored_us;
         self->mode.mirror_users |= message->mirror_users;
     }
+    catalog_note_erased(self, message->erased, now_us);
     catalog_tell_mode(self);
     return 0;
 }

@@ -187,7 +187,12 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
                           uint64_t now_us, struct catalog_outcome *outcome);
 int catalog_apply_replicas(struct catalog *self, const Railgun__CatalogReplicas *message,
                            struct catalog_outcome *outcome);
-int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *message);
+int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *message,
+                       uint64_t now_us);
+int catalog_apply_erase(struct catalog *self, const Railgun__CatalogErase *message, uint64_t now_us,
+                        struct catalog_outcome *outcome);
+/* All nodes have finished the erasures up to this one. Call catalog_tell_mode afterwards. */
+void catalog_note_erased(struct catalog *self, uint64_t erased, uint64_t now_us);
 void catalog_apply_lost_groups(struct catalog *self, const Railgun__CatalogReplicas *message,
                                struct catalog_outcome *outcome);
 void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *message,

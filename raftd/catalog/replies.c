@@ -104,6 +104,9 @@ static uint32_t put_reply(const struct catalog *self, const struct catalog_outco
     case CATALOG_ACCESS:
         VIEW_WRITE(out, access_ok, WITH(revision, self->applied));
         return RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS;
+    case CATALOG_ERASE:
+        VIEW_WRITE(out, erase_ok, .erasure = self->mode.erasures.newest);
+        return RAILGUN__BUS_TYPE__BUS_CATALOG_ERASE;
     case CATALOG_ROSTER:
         VIEW_WRITE(out, catalog_watch_ok, WITH(revision, self->applied));
         return RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION;

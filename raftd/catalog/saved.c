@@ -38,6 +38,7 @@ int catalog_stream_take(struct catalog_stream *stream, const Railgun__CatalogStr
         message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
     buf_set(&stream->former_name, span_or_empty(message->former_name));
     buf_set(&stream->origins, span_or_empty(message->origins));
+    stream->erasure = message->erasure;
     stream->grows = message->grows;
     stream->is_lowered = message->lowered;
     struct spec spec;

@@ -11,6 +11,7 @@
 #include "common/wire/mirror.h"
 #include "raftd/base/level.h"
 #include "raftd/catalog/succession.h"
+#include "raftd/health/erasures.h"
 #include "raftd/health/half_done.h"
 #include "raftd/spec/push.h"
 
@@ -761,6 +762,7 @@ static void check_all(struct decision *self)
     }
     check_pushes(self);
     check_authority(self);
+    erasures_check(self);
     WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
         if (stream->deleted_us == 0) {
             check_stream(self, stream);

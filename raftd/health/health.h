@@ -13,6 +13,7 @@ struct health_input {
     const struct catalog *catalog;
     const struct reports *reports;
     uint64_t now_ms;
+    uint64_t now_us;         /* by the wall clock */
     uint32_t refused_by;     /* a node that does not know the key of this one; 0: none */
     uint64_t authority_days; /* the age of the oldest certificate authority */
 };

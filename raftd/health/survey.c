@@ -3,6 +3,7 @@
  * that began later. */
 #include "raftd/health/survey.h"
 
+#include "common/base/clock.h"
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
@@ -13,6 +14,7 @@
 #include "common/wire/machines.h"
 #include "raftd/base/level.h"
 #include "raftd/base/to_leader.h"
+#include "raftd/health/erasures.h"
 #include "raftd/health/health.h"
 #include "raftd/health/readiness.h"
 #include "raftd/cluster/authorities.h"
@@ -121,6 +123,18 @@ static uint32_t refused_by(const struct survey *self)
     return 0;
 }
 
+/* If all nodes have finished further erasures, store that in the catalogue. */
+static void propose_erased(const struct survey *self)
+{
+    const struct catalog *catalog = raftd_catalog(self->raftd);
+    Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change),
+                                         WITH(erased, erasures_finished(catalog, self->reports))};
+    if (change.erased > catalog_mode(catalog)->erasures.done && !raftd_hands_over(self->raftd)) {
+        /* if this fails, the next round tries again */
+        (void) raftd_propose_own(self->raftd, RAFTD_COMMAND(.mode = &change));
+    }
+}
+
 static void decide(struct survey *self)
 {
     struct reports *reports = self->reports;
@@ -128,6 +142,7 @@ static void decide(struct survey *self)
     const struct health_input input = {.catalog = raftd_catalog(self->raftd),
                                        .reports = reports,
                                        .now_ms = loop_now_ms(self->loop),
+                                       .now_us = clock_real_us(),
                                        .refused_by = refused_by(self),
                                        .authority_days =
                                            authorities_age_days(raftd_authorities(self->raftd))};
@@ -146,6 +161,7 @@ static void decide(struct survey *self)
     if (leads) {
         leader_tell(raftd_leader(self->raftd), RAILGUN__BUS_TYPE__BUS_HEALTH_VERDICT,
                     buf_span(&verdict));
+        propose_erased(self);
     }
     take_verdict(self, buf_span(&verdict), health_is_removed(&input));
 }

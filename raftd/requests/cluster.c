@@ -11,6 +11,7 @@
 #include "raftd/catalog/replies.h"
 #include "raftd/cluster/joining.h"
 #include "raftd/cluster/membership.h"
+#include "raftd/base/level.h"
 #include "raftd/base/raftd.h"
 #include "raftd/leader/reconciler.h"
 
@@ -84,6 +85,12 @@ static int settings_change(struct raftd *self, struct call *call)
     const char *problem = cluster_settings_change(&settings, buf_span(&packed));
     if (problem != NULL) {
         return call_refuse(call, ERR_BAD_CONFIG, problem);
+    }
+    int error = request->settings->has_erase_within_ms
+                    ? level_need_seven(raftd_catalog(self), "erase_within", &call->detail)
+                    : 0;
+    if (error != 0) {
+        return error;
     }
     change.settings = request->settings;
     raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket, span_of("cluster"));

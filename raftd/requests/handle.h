@@ -23,6 +23,7 @@ struct call {
         Railgun__Access *access;
         Railgun__CatalogDelete *delete_;
         Railgun__CatalogEnsure *ensure;
+        Railgun__CatalogErase *erase;
         Railgun__CatalogLock *lock;
         Railgun__CatalogReplicas *replicas;
         Railgun__CatalogUndelete *undelete;
@@ -59,6 +60,8 @@ handle_fn handle_cluster;
 handle_fn handle_delete;
 handle_fn handle_ensure;
 handle_fn handle_ensure_all;
+handle_fn handle_erase;
+handle_fn handle_erasures;
 handle_fn handle_lock;
 handle_fn handle_replicas;
 handle_fn handle_roster;

@@ -27,6 +27,8 @@ static const struct rule rules[] = {
     [BODY(PENDING)] = {PENDING__STREAM, .needs_partition = "a list of pending messages"},
     [BODY(DEAD_LETTERS)] = {DEAD_LETTERS__STREAM, .needs_partition = "a request for dead letters"},
     [BODY(REMOVE)] = {REMOVE__STREAM, .needs_partition = "removing records"},
+    [BODY(ERASE)] = {ERASE__STREAM, .handle = whole_erase},
+    [BODY(ERASURES)] = {.name_field = ERASURES__STREAM},
     [BODY(DEDUP)] = {DEDUP__STREAM, .needs_partition = "a request for message IDs"},
     [BODY(ENSURE)] = {.name_field = ENSURE__NAME},
     [BODY(DESCRIBE)] = {.name_field = DESCRIBE__NAME},

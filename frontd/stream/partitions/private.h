@@ -173,6 +173,7 @@ void newest_release(struct newest *self);
 
 whole_fn whole_publish;
 whole_fn whole_timers;
+whole_fn whole_erase;
 struct batch_record;
 /* The partition whose table gets this record, which sets or cancels a timer. */
 uint32_t partition_of_timer(const struct session *session, const struct topic *topic,

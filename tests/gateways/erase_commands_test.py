@@ -1,0 +1,141 @@
+"""What `stream erase`, `erasure status` and their requests remove, show, refuse and log."""
+
+import json
+from typing import Any
+
+from gateway_node import Node, main, wait_for
+from nats_link import Link as NatsLink
+from rights_native import ERRORS, Link, decode
+from timer_commands_test import ctl, data, web
+
+SECRET = "ann@example.com"
+
+
+def erase(node: Node, stream: str, options: str = "", stdin: str = "") -> Any:
+    return data(node, f"stream erase {stream} --yes {stream} {options}", stdin)
+
+
+def publish(node: Node, stream: str, *keys: str) -> None:
+    """Each record has its key as its payload."""
+    link = Link(node, "")
+    for first in range(0, len(keys), 1000):
+        records = [{"key": key, "payload": key} for key in keys[first : first + 1000]]
+        assert "publish_ok" in link.ask("publish", {"stream": stream, "batch": {"records": records}})
+
+
+def payloads(node: Node, stream: str) -> list[str]:
+    lines = node.adminctl("read", stream, "-o", "json").splitlines()
+    return [json.loads(line)["payload"] for line in lines]
+
+
+def timers(node: Node, stream: str) -> list[str]:
+    return sorted(timer["name"] for timer in data(node, f"timer ls {stream} --limit 10000"))
+
+
+def logs(node: Node) -> str:
+    return "".join(file.read_text(errors="replace") for file in (node.dir / "log").glob("*.log"))
+
+
+def test_each_choice_removes_its_records_and_gets_a_higher_number(node: Node) -> None:
+    ctl(node, "stream ensure a")
+    publish(node, "a", "x", "y", "x", "eu.1", "eu.2", "us.1", "z")
+    numbers = []
+    for options, removed, left in (
+        ("--key x", 2, ["y", "eu.1", "eu.2", "us.1", "z"]),
+        ("--filter 'eu.*'", 2, ["y", "us.1", "z"]),
+        ("--offsets 6", 1, ["y", "z"]),
+        ("", 0, ["y", "z"]),
+        ("--all", 2, []),
+    ):
+        result = erase(node, "a", options)
+        assert (result["removed"], payloads(node, "a")) == (removed, left), (options, result)
+        numbers.append(result["erasure"])
+    assert numbers == sorted(set(numbers))
+    assert data(node, "erasure status")["newest"] == numbers[-1]
+    assert data(node, "stream info a")["version"] == 1
+
+
+def test_wrong_choices_remove_nothing(node: Node) -> None:
+    ctl(node, "stream ensure b")
+    publish(node, "b", "x")
+    for options in "--key x --all", "--key ''", "--offsets 0", "--keys-from -":
+        ctl(node, f"stream erase b --yes b {options}", 2)
+    ctl(node, "stream erase b --key x", 2)
+    ctl(node, "stream erase missing --yes missing", 3)
+    link = Link(node, "")
+    wrong: dict[str, Any]
+    for wrong in {"filter": ""}, {"keys": [""]}, {"keys": "x", "all": 1}, {"all": 1, "resume": "x"}:
+        error = decode("Error", link.ask("erase", {"stream": "b", **wrong})["error"])
+        assert ERRORS[error["code"]] == "BAD_REQUEST", wrong
+    assert payloads(node, "b") == ["x"]
+
+
+def test_many_keys_match_only_themselves(node: Node) -> None:
+    ctl(node, "stream ensure many")
+    odd = ["k.*", "#", "a,b", " c"]
+    others = ["k.1", "a", "b", "c", *(f"kept-{i}" for i in range(5000))]
+    chosen = [*odd, *(f"gone-{i}" for i in range(5000))]
+    publish(node, "many", *chosen, *others)
+    assert erase(node, "many", "--keys-from -", "\r\n".join(chosen))["removed"] == len(chosen)
+    assert payloads(node, "many") == others
+
+
+def test_timers_go_by_their_name_and_by_the_key_of_their_runs(node: Node) -> None:
+    ctl(node, "stream ensure jobs --timers")
+    for options in "--timer ann", "--timer t1 --key ann", "--timer t2 --key bob", "--timer t3":
+        ctl(node, f"pub jobs x --after 30d {options}")
+    assert erase(node, "jobs", "--key ann")["removed"] == 2
+    assert timers(node, "jobs") == ["t2", "t3"]
+    assert erase(node, "jobs", "--filter 'bob'")["removed"] == 1
+    assert erase(node, "jobs", "--all")["removed"] == 1
+    assert timers(node, "jobs") == []
+
+
+def test_dead_letters_go_even_if_their_group_is_deleted(node: Node) -> None:
+    ctl(node, "stream ensure work")
+    publish(node, "work", "ann", "bob")
+    for group in "old", "new":
+        ctl(node, f"group ensure work {group} --dlq work-dead")
+        ctl(node, f"consume work --group {group} --reject --idle 300ms")
+    wait_for(lambda: len(payloads(node, "work-dead")) == 4)
+    ctl(node, "group delete work old --yes old")
+    assert erase(node, "work", "--key ann")["removed"] == 1
+    assert payloads(node, "work-dead") == ["bob", "bob"]
+    assert [letter["offset"] for letter in data(node, "dlq ls work new")] == [2]
+    erase(node, "work", "--all")
+    assert (payloads(node, "work-dead"), data(node, "dlq ls work new")) == ([], [])
+
+
+def test_a_key_is_erased_in_all_partitions(node: Node) -> None:
+    ctl(node, "stream ensure topic --partitions 3")
+    for partition in range(3):
+        publish(node, f"topic._p{partition}", "ann", "bob")
+    assert erase(node, "topic", "--key ann")["removed"] == 3
+    assert erase(node, "topic", "--key bob --partition 0")["removed"] == 1
+    ctl(node, "stream erase topic --yes topic --all", 2)
+    ctl(node, "stream erase topic --yes topic --offsets 2", 2)
+    assert payloads(node, "topic") == ["bob", "bob"]
+
+
+def test_a_seal_refuses_all_but_the_erasure_of_removed_records(node: Node) -> None:
+    nats = NatsLink(node.address("nats"))
+    nats.add_stream("SEALED", "sealed.>", deny_delete=True)
+    nats.request("sealed.a", "x")
+    for options in "--key sealed.a", "--offsets 1", "--all":
+        assert "deny_delete" in ctl(node, f"stream erase SEALED --yes SEALED {options}", 6)
+    assert erase(node, "SEALED")["removed"] == 0
+
+
+def test_the_audit_log_has_the_count_and_the_number_but_no_log_has_the_key(node: Node) -> None:
+    ctl(node, "stream ensure audited --timers")
+    publish(node, "audited", SECRET, SECRET)
+    number = erase(node, "audited", f"--key {SECRET}")["erasure"]
+    ctl(node, f"stream remove audited --yes audited --key {SECRET}")
+    ctl(node, f"stream erase missing --yes missing --filter {SECRET}", 3)
+    wait_for(lambda: f'detail="erase audited" removed=2 erasure={number}' in logs(node))
+    assert logs(node).count('detail="erase audited"') == 1
+    assert SECRET not in logs(node)
+
+
+if __name__ == "__main__":
+    main(globals())
