@@ -26,7 +26,7 @@ struct erasure {
     bool is_refused;    /* this site's level is too low */
 };
 
-/* At the beginning of a turn: find out whether this site has finished, and then make a state due. */
+/* Call it before each turn. When this site has finished its erasure, a state becomes due. */
 void erasure_poll(struct copy *self);
 /* Returns the number for Copier.erased, and notes that the source gets it. */
 uint64_t erasure_confirm(struct copy *self);

@@ -169,7 +169,7 @@ mesh: ## simulate the mesh: NODES (1000) nodes for SECONDS (10), of which two be
 plan: ## simulate healing and balancing: NODES (200) with STREAMS (100000) fail, flap, fill and join for HOURS (168); SEED=n
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/plan/plan
 	@echo SEED=$(FIRST); build/release/tests/sim/plan/plan $(or $(NODES),200) $(or $(STREAMS),100000) $(or $(HOURS),168) $(FIRST)
-laws: ## check seven laws with drawn settings on real daemons; MINUTES=n: with new seeds; also ROUND, STREAM, MAINTENANCE, TURNS, TRACE=1, KEEP_GOING=1, BIN=folder, EARLIER=release
+laws: ## check eight laws with drawn settings on real daemons; MINUTES=n: with new seeds; also ROUND, STREAM, MAINTENANCE, TURNS, TRACE=1, KEEP_GOING=1, BIN=folder, EARLIER=release
 	@sh tests/lib/deps.sh check && sh tests/lib/deps.sh sdk
 	@$(EARLIER:%=tests/compat/lib/build.sh %)
 	@$(BUILD_NOW) $(if $(BIN),,all) sdk-bins $(B)/tests/machine.so

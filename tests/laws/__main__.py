@@ -99,7 +99,7 @@ def play_all(options: argparse.Namespace) -> bool:
                 is_over = options.minutes and time.monotonic() > until
                 if is_over or not (all(results) or options.keep_going):
                     return
-                if options.earlier and each.name.startswith("kept"):
+                if options.earlier and each.name.startswith(("kept", "erase")):
                     continue  # they need level 7, which the earlier release lacks
                 if each.name.startswith(tuple(options.round.split(","))):
                     yield seed, each.name

@@ -9,6 +9,7 @@ from . import (
     archive,
     costs,
     disasters,
+    erasures,
     interfaces,
     life,
     limits,
@@ -83,4 +84,6 @@ def rounds_of(seed: int, only: str = "") -> list[Round]:
     for limit in "disk", "bytes":
         setup = Setup(dice.choice([1, 1, 3]), False, False)
         rounds.append(Round(f"kept-drain-{limit}", setup, partial(limits.drain, limit)))
+    for way in erasures.WAYS:
+        rounds.append(Round(f"erase-{way}", Setup(3, True, False), partial(erasures.play, way)))
     return rounds

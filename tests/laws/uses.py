@@ -325,6 +325,17 @@ def delete_a_key(turn: Turn) -> None:
     stored(turn, {"key": key, "payload": "", "is_null": True}, answer["offset"])
 
 
+def erase(turn: Turn, key: str) -> None:
+    """The key's timers and dead letters go with its records."""
+    view, letters = turn.view, f"{turn.view.name}-letters"
+    turn.node.insist("stream", "erase", view.name, "--key", key, "--yes", view.name)
+    view.timers = {name: timer for name, timer in view.timers.items() if timer[1] != key}
+    is_linked = any(group.spec.get("dlq.stream") == letters for group in view.groups.values())
+    if is_linked and (target := turn.world.subjects.get(letters)):
+        records = target.view.records
+        target.view.records = {at: r for at, r in records.items() if r.get("key") != key}
+
+
 @use(Law.SUCCESS)
 def remove_records(turn: Turn) -> None:
     name, key, records = turn.view.name, turn.key(), turn.view.records
@@ -339,7 +350,11 @@ def remove_records(turn: Turn) -> None:
         )
         gone = [offset]
     else:
-        turn.node.http("DELETE", f"streams/{name}/records?key={key}")
+        # An erasure needs level 7, and destroys objects to which a disaster's old disk could point.
+        if way == 3 and turn.world.has_jobs and not turn.world.machine.earlier:
+            erase(turn, key)
+        else:
+            turn.node.http("DELETE", f"streams/{name}/records?key={key}")
         gone = [at for at in records if records[at]["key"] == key]
     for at in gone:
         records.pop(at, None)

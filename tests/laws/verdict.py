@@ -19,6 +19,7 @@ class Law(Enum):
     SUCCESS = "5, success is true"
     ALIKE = "6, all interfaces agree"
     KEPT = "7, nothing accepted is lost"
+    ERASED = "8, erased means gone"
 
 
 class Broken(Exception):

@@ -30,7 +30,7 @@ BUDGETS = {
     "releases": 150,
     "judges, simulators": 200,
 }
-LAW_ROUNDS = "life1,interfaces,kept-at-disk,kept-drain-disk"
+LAW_ROUNDS = "life1,interfaces,kept-at-disk,kept-drain-disk,erase-idle"
 NATS_STORIES = "buckets1,consumers1,deadlines,jobs1,messages1,refusals1,streams1"
 
 
