@@ -17,6 +17,7 @@
 #include "logd/cluster/fitness.h"
 #include "logd/consumers/groups.h"
 #include "logd/copy_report.h"
+#include "logd/erase/eraser.h"
 #include "logd/txn/outputs.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/recovery/seal.h"
@@ -334,6 +335,8 @@ static void report_write(const struct report *self, struct buf *out)
     put_tables(logd, out);
     buf_append(out, buf_span(&self->missing.named));
     put_disk(logd, out);
+    eraser_report(logd->eraser, out);
+    outputs_report_refusing(logd, out);
     pb_append_bytes(out, DAEMON_REPORT__STREAMS, buf_span(&self->streams));
     PUT_NUMBER(out, OLD_COPY, self->stopped);
     PUT_NUMBER(out, LEAVING, self->leaving);

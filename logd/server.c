@@ -35,6 +35,7 @@
 #include "logd/base/clocks.h"
 #include "logd/base/events.h"
 #include "logd/consumers/groups.h"
+#include "logd/erase/eraser.h"
 #include "logd/ids/cold.h"
 #include "logd/catalog/parking.h"
 #include "logd/stream/read_index.h"
@@ -341,6 +342,7 @@ static void logd_turn_end(void *ud)
     is_busy = sealer_turn(self->sealer) || is_busy;
     lag_turn(self->lag);
     shipper_turn(self->shipper);
+    eraser_turn(self->eraser);
     if (!self->failed && append_retry_ids(self->append)) {
         is_busy = true; /* the journal takes these publishes in the next turn */
     }
@@ -780,6 +782,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->remote_streams = remote_streams_new(self);
     self->dead_answers = dead_answers_new(self);
     self->forwarder = forwarder_new(self);
+    self->eraser = eraser_new(self);
     /* Parts end in reverse order. These must end before the gatherer and the forwarder. */
     self->pending_repairs = pending_repairs_new(self);
     self->reports = reports_new(self);
@@ -883,6 +886,7 @@ void logd_close(struct logd **self)
     heap_release(&logd->flushes);
     buf_release(&logd->scratch);
     buf_release(&logd->disks);
+    ranges_destroy(&logd->refusing);
     fs_close(logd->dir_fd);
     fs_close(logd->lock_fd); /* releases the lock */
     MEM_FREE(*self);

@@ -211,6 +211,9 @@ struct logd {
     bool lacks_store; /* raftd has said that no object store is set */
     bool needs_room;  /* the disk is nearly full, and the object store takes old records */
     struct sealer *sealer;
+    struct eraser *eraser;
+    bool look_at_erasures;   /* something has changed that `eraser` must see */
+    uint64_t release_before; /* an erasure waits for the journal files before this position, or 0 */
     struct rereader *rereader;
     struct catalog_client *catalog;
     struct catalog_progress catalog_progress;
@@ -219,9 +222,10 @@ struct logd {
     struct remote_streams *remote_streams;
     struct dead_answers *dead_answers;
     struct forwarder *forwarder;
-    uint64_t outbox_bytes;  /* memory of the outboxes of all streams */
-    uint64_t counting_work; /* bytes that were read in this turn to learn sizes */
-    bool has_outboxes;      /* it has led a stream with transactions since it started */
+    uint64_t outbox_bytes;   /* memory of the outboxes of all streams */
+    uint64_t counting_work;  /* bytes that were read in this turn to learn sizes */
+    struct ranges *refusing; /* by log group: when it has last refused outputs; NULL: none has */
+    bool has_outboxes;       /* it has led a stream with transactions since it started */
     /* by link id: a table of the streams that had members of that link, by log group */
     struct hash64 *links;
 

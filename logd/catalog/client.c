@@ -16,6 +16,7 @@
 #include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
 #include "logd/consumers/queue.h"
+#include "logd/erase/eraser.h"
 #include "logd/txn/outputs.h"
 #include "logd/stream/group_index.h"
 #include "logd/catalog/deleted.h"
@@ -380,6 +381,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         (void) hash64_put(self->known_streams, told.log_group, self); /* a set, too */
     }
     (void) hash64_put(self->progress->log_groups, told.log_group, self); /* a set, too */
+    eraser_take_stream(logd->eraser, told.log_group, &id, told.erasure);
     struct span path =
         name_path(told.has_namespace_ ? told.namespace_ : span_of(NAME_NAMESPACE), told.name, room);
     enum place place = place_of(bytes, self->node);
@@ -770,6 +772,7 @@ static void catalog_apply(void *ud, struct span changes, size_t made)
     if (cluster_mode_learn(&logd->mode, changes)) {
         bus_require_level(logd->bus, logd->mode.level);
         handover_look(logd->handover); /* other nodes may have to lead now */
+        logd->look_at_erasures = true;
         if (!logd_raise_level(logd, logd->mode.level)) {
             return;
         }
@@ -798,6 +801,7 @@ static void catalog_apply(void *ud, struct span changes, size_t made)
             catalog_take_own_node(self, item.bytes);
             handover_take_nodes(logd->handover, item.bytes);
             regroup_take_nodes(logd->regroup, item.bytes);
+            eraser_take_nodes(logd->eraser, item.bytes);
             clocks_take_nodes(logd->clocks, item.bytes, self->node);
         }
     }

@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "logd/chunk/pack.h"
 #include "logd/chunk/private.h"
+#include "logd/chunk/stale.h"
 
 enum { SLICE_US = 20000 }; /* after so much work, the loop is left alone for as long */
 
@@ -18,7 +19,8 @@ struct leftovers { /* of one stream; never empty */
 struct leftover {
     struct leftovers *owner;
     struct list of_stream;
-    struct list of_file; /* not linked if the file could not be deleted */
+    struct list of_file;     /* not linked if the file could not be deleted */
+    struct chunk_file *file; /* while `of_file` is linked */
     struct chunk_address address;
     uint64_t last;
 };
@@ -36,8 +38,8 @@ void leftovers_add(const struct uuid *stream, const struct chunk_place *place)
         (void) hash_put(streams, uuid_span(&owner->stream), owner); /* it is new */
     }
     struct leftover *item = MEM_NEW(struct leftover);
-    *item =
-        (struct leftover){.owner = owner, .address = chunks_address(place), .last = place->last};
+    *item = (struct leftover){
+        .owner = owner, .file = place->file, .address = chunks_address(place), .last = place->last};
     list_push_back(&owner->all, &item->of_stream);
     list_push_back(&place->file->leftovers, &item->of_file);
 }
@@ -69,6 +71,26 @@ void leftovers_destroy(struct chunks *chunks)
         }
     }
     hash_destroy_all(&chunks->leftovers);
+}
+
+void stale_mark_leftovers(struct chunks *self, bool (*counts)(void *ud, const struct uuid *stream),
+                          void *ud)
+{
+    HASH_EACH (struct leftovers, owner, self->leftovers) {
+        bool is_counted = counts(ud, &owner->stream);
+        LIST_EACH (struct leftover, item, &owner->all, of_stream) {
+            if (is_counted && list_is_linked(&item->of_file)) {
+                stale_mark(item->file);
+            }
+        }
+    }
+    HASH_EACH (const struct place_list, list, self->place_lists) {
+        for (size_t i = 0; i < list->count; i++) {
+            if (list->places[i].file->has_disowned || list->places[i].file->is_damaged) {
+                stale_mark(list->places[i].file);
+            }
+        }
+    }
 }
 
 static struct leftover *find_leftover(const struct chunks *self, const struct uuid *stream,
@@ -156,6 +178,9 @@ static int overwrite_id(struct chunks *self, struct leftover *item)
     }
     if (error != 0 && fd != ERR_NOT_FOUND) {
         return error;
+    }
+    if (list_is_linked(&item->of_file)) {
+        item->file->has_disowned = true;
     }
     leftover_free(self, item);
     return 0;

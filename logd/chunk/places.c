@@ -22,6 +22,8 @@ uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole)
 void places_forget_file(struct chunks *self, struct chunk_file *file, bool is_deleted)
 {
     leftovers_leave_file(file, is_deleted);
+    stale_unmark(file);
+    self->has_strays |= !is_deleted;
     self->files--;
     mem_free(file);
 }
@@ -68,6 +70,7 @@ void places_note_evicted(struct chunk_file *file)
     file->chunks->bytes -= file->bytes - file->heads_bytes;
     file->bytes = file->heads_bytes;
     file->is_evicted = true;
+    stale_unmark(file);
 }
 
 bool places_is_evicted(struct chunk_file *file)

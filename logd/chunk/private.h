@@ -25,17 +25,20 @@ struct chunk_file {
     /* What `kept` and `rest` are compared with: all_raw_bytes, until chunks_find_rests has visited
      * some records. From then on, the `rest` of that time. */
     uint64_t baseline_bytes;
-    uint64_t kept;   /* raw bytes of its places, without their waste; see places_set_kept */
-    uint64_t rest;   /* used by chunks_find_rests: how many of these bytes are needed */
-    uint32_t places; /* how many places of streams are in this file; it is deleted at 0 */
-    uint32_t stored; /* used by chunks_find_stored: how many of the places were uploaded */
-    bool is_joined;  /* used by chunks_find_rests: its needed records are visited */
-    bool had_waste;  /* in one of its places */
-    bool is_chosen;  /* used by chunks_find_stored */
-    bool is_damaged; /* a head cannot be read: never delete the file */
-    bool is_evicted; /* it has only heads; before you read it, ask places_is_evicted */
-    bool is_checked; /* is_evicted agrees with the size of the file */
-    bool is_kept;    /* see chunks_keep */
+    uint64_t kept;     /* raw bytes of its places, without their waste; see places_set_kept */
+    uint64_t rest;     /* used by chunks_find_rests: how many of these bytes are needed */
+    uint32_t places;   /* how many places of streams are in this file; it is deleted at 0 */
+    uint32_t stored;   /* used by chunks_find_stored: how many of the places were uploaded */
+    bool is_joined;    /* used by chunks_find_rests: its needed records are visited */
+    bool had_waste;    /* in one of its places */
+    bool is_chosen;    /* used by chunks_find_stored */
+    bool is_damaged;   /* a head cannot be read: never delete the file */
+    bool is_evicted;   /* it has only heads; before you read it, ask places_is_evicted */
+    bool is_checked;   /* is_evicted agrees with the size of the file */
+    bool is_kept;      /* see chunks_keep */
+    bool is_stale;     /* see stale.h */
+    bool is_tried;     /* waste_find_stale has visited its records */
+    bool has_disowned; /* chunks that are in no list of leftovers any more */
 };
 
 struct place_list { /* the places with records of one stream, in the order of their offsets */
@@ -59,6 +62,8 @@ struct chunks {
     struct hash *leftovers;   /* likewise */
     uint64_t disown_until_us; /* the end of its slice of time */
     bool has_deleted;         /* files that a power failure may bring back */
+    bool has_strays;          /* files that are in no list: damaged, or their deletion has failed */
+    size_t stale_files;
     uint64_t last_number;
     uint64_t reserve; /* bytes that stay free on the disk */
     uint64_t files;
@@ -78,6 +83,11 @@ struct chunks {
     uint64_t deleted_work; /* since that chore has last ended */
     struct job *spare;     /* has the buffers of the last job, for the next one */
 };
+
+/* --- stale.c --- */
+
+void stale_mark(struct chunk_file *file); /* unless it has only heads */
+void stale_unmark(struct chunk_file *file);
 
 /* --- places.c --- */
 

@@ -157,8 +157,20 @@ static bool helps_full_disk(struct chunk_file *file)
            !file->is_damaged && !places_is_evicted(file);
 }
 
+enum aim { AIM_HALF, AIM_FULL_DISK, AIM_STALE };
+
+static bool is_worth_it(const struct chunk_place *place, enum aim aim)
+{
+    struct chunk_file *file = place->file;
+    if (aim == AIM_STALE) {
+        return file->is_stale && !file->is_tried;
+    }
+    return aim == AIM_FULL_DISK ? helps_full_disk(file)
+                                : place->waste.bytes != 0 && places_is_wasteful(file);
+}
+
 /* Returns true if a file did not fit. */
-static bool choose_files(const struct chunks *self, uint64_t room, bool is_full)
+static bool choose_files(const struct chunks *self, uint64_t room, enum aim aim)
 {
     uint64_t left = WASTE_KEPT_BYTES;
     bool has_more = false;
@@ -169,12 +181,12 @@ static bool choose_files(const struct chunks *self, uint64_t room, bool is_full)
                 struct chunk_file *file = place->file;
                 if (round == 0) {
                     file->is_joined = false;
-                } else if (!file->is_joined &&
-                           (is_full ? helps_full_disk(file)
-                                    : place->waste.bytes != 0 && places_is_wasteful(file))) {
+                } else if (!file->is_joined && is_worth_it(place, aim)) {
                     uint64_t stored = places_share(file->bytes, file->kept, file->all_raw_bytes);
-                    file->is_joined = file->kept <= left && stored <= room;
-                    left -= file->is_joined ? file->kept : 0;
+                    bool is_alone = aim == AIM_STALE && left == WASTE_KEPT_BYTES;
+                    file->is_joined = (file->kept <= left || is_alone) && stored <= room;
+                    file->is_tried |= aim == AIM_STALE && file->is_joined;
+                    left -= file->is_joined ? min_u64(left, file->kept) : 0;
                     room -= file->is_joined ? stored : 0;
                     has_more = has_more || !file->is_joined;
                 }
@@ -201,21 +213,34 @@ static bool take_row(const struct place_list *list, size_t *at, struct chunk_res
     return rest.end != rest.first;
 }
 
-bool waste_find(struct chunks *self, uint64_t room, bool is_full, chunks_rest_fn *visit, void *ud)
+/* Returns whether any file was chosen. */
+static bool visit_chosen(const struct chunks *self, chunks_rest_fn *visit, void *ud)
 {
     struct chunk_rest rest;
-    if (!self->has_waste && !is_full) {
-        return false;
-    }
-    bool has_more = choose_files(self, room, is_full);
-    self->has_waste = has_more;
+    bool has_any = false;
     HASH_EACH (const struct place_list, list, self->place_lists) {
         for (size_t at = 0; at < list->count;) {
             if (take_row(list, &at, &rest)) {
-                self->has_waste = true; /* the caller may fail */
+                has_any = true;
                 visit(ud, &list->stream, &rest);
             }
         }
     }
+    return has_any;
+}
+
+bool waste_find(struct chunks *self, uint64_t room, bool is_full, chunks_rest_fn *visit, void *ud)
+{
+    if (!self->has_waste && !is_full) {
+        return false;
+    }
+    bool has_more = choose_files(self, room, is_full ? AIM_FULL_DISK : AIM_HALF);
+    self->has_waste = visit_chosen(self, visit, ud) || has_more; /* the caller may fail */
     return has_more;
+}
+
+void waste_find_stale(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud)
+{
+    (void) choose_files(self, room, AIM_STALE); /* the next call finds the others */
+    (void) visit_chosen(self, visit, ud);
 }

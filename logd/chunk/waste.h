@@ -31,5 +31,7 @@ bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint6
  * most. Returns true if others did not fit. */
 enum { WASTE_KEPT_BYTES = 64 << 20 };
 bool waste_find(struct chunks *self, uint64_t room, bool is_full, chunks_rest_fn *visit, void *ud);
+/* The same for stale files (stale.h). Each is visited once, until stale_retry. */
+void waste_find_stale(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud);
 
 #endif

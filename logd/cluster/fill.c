@@ -223,6 +223,7 @@ static void end_file(struct filler *self, int error)
         memcpy(&log_group, self->held.data + at, sizeof(log_group));
         struct stream *stream = streams_find(self->logd, log_group);
         stream->holds--;
+        erasure_note_records(stream);
         if (stream_is_deleted(stream) || (stream_is_removed(stream) && stream->replica == NULL)) {
             trim_chunks(stream);
         }

@@ -184,7 +184,8 @@ static int append_part(struct reading *self)
     if (self->ask->after.size == 0) {
         cursor->removed = self->mark.removed != self->known.removed;
         cursor->groups = self->mark.groups;
-        VIEW_WRITE(self->state, source_state, .mark_view = &self->mark);
+        VIEW_WRITE(self->state, source_state, .mark_view = &self->mark,
+                   .erasure = stream->erasure.begun);
     }
     self->has_news = cursor->removed != 0 || self->ask->after.size != 0;
     if (cursor->removed != 0) {
@@ -273,6 +274,7 @@ static int answer_state(struct groups *groups, const struct read_state_view *ask
     struct copier_view copier = copier_view(ask->copier);
     if (copier.end != SERIES_QUESTION) {
         keep_note_copier(stream, &copier);
+        erasure_note_copier(stream, &copier);
     }
     if (ask->head_only && copier.end == SERIES_QUESTION) {
         answer_backup(groups, (enum series_question) copier.id, ask->runs_from, &state);

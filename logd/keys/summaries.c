@@ -430,16 +430,36 @@ void summaries_removed(struct stream *stream, uint64_t index, uint64_t count)
     }
 }
 
+void summaries_erase(struct stream *stream)
+{
+    if (stream->summaries != NULL) {
+        stream->summaries->erases_all = true;
+        stream->summaries->tidy_from = 1;
+        note_change(stream->summaries);
+    }
+}
+
+bool summaries_are_erasing(const struct stream *stream)
+{
+    const struct summaries *self = stream->summaries;
+    return self != NULL && self->erases_all && self->tidy_from != 0;
+}
+
+bool summaries_sync_erased(struct logd *logd)
+{
+    if (logd->summaries->dropped_count != 0) {
+        return false;
+    }
+    shelf_sync(&logd->summaries->shelf);
+    return true;
+}
+
 static void on_erase_timer(struct wheel_timer *timer, void *ud)
 {
     (void) timer;
     const struct logd *logd = ud;
     STREAM_EACH (logd, stream) {
-        if (stream->summaries != NULL) {
-            stream->summaries->erases_all = true;
-            stream->summaries->tidy_from = 1;
-            note_change(stream->summaries);
-        }
+        summaries_erase(stream);
     }
 }
 

@@ -26,6 +26,12 @@ uint64_t summaries_unpack(struct stream *stream, uint64_t from, struct span pack
 /* Use those that fit the stream now, whether the copy has succeeded or not. */
 void summaries_end_copy(struct stream *stream);
 
+/* Begin to rewrite each summary that has the key of a removed record. */
+void summaries_erase(struct stream *stream);
+bool summaries_are_erasing(const struct stream *stream);
+/* Make the deletion of replaced files durable. Returns false while files wait for their deletion. */
+bool summaries_sync_erased(struct logd *logd);
+
 /* The events of stream/listeners.h: */
 void summaries_applied(struct stream *stream, const struct stored *batch,
                        struct batch_measure measure);

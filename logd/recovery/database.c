@@ -242,6 +242,7 @@ int database_decode_stream(struct stream *stream, struct span value)
     stream->state_index = state.has_state_index ? state.state_index : stream->state_index;
     stream_load_clock(stream, &state);
     copy_load(stream, state.copy);
+    erasure_load(stream, &state);
     stream->frozen_index = state.frozen_index;
     if (state.has_last_id) {
         buf_set(&stream->last_id, state.last_id);
@@ -454,6 +455,7 @@ void database_encode_stream(const struct stream *stream, struct buf *out)
     shipped_write(&stream->shipped, out);
     received_write(&stream->received, out);
     removal_save(stream, out);
+    erasure_save(stream, out);
     VIEW_WRITE(out, stream_state, .frozen_index = stream->frozen_index);
     producer_txns_save(stream, out);
 }
@@ -472,6 +474,7 @@ static int database_save_stream(struct database *self, struct stream *stream, ui
     groups_save_idle(stream->groups, value);
     stream_save_clock(stream, value);
     VIEW_WRITE(value, stream_state, .incarnation = stream->incarnation,
+               .erased_here = stream->erasure.here,
                .checked_repairs = stream->ship.missing == NULL ? stream->ship.checked_repairs : 0);
     /* IDs are not part of a snapshot: they are only valid together with the runs in this
      * database */

@@ -275,7 +275,8 @@ static bool look(struct release *self)
     bool is_under_way = control <= upto;
     if (cost != 0) {
         uint64_t gain = journal_file_bytes(logd->journal, stats.first_seq, upto);
-        if (gain / (journal_is_full(logd->journal) ? 1 : RELEASE_GAIN) >= cost) {
+        if (logd->release_before != 0 ||
+            gain / (journal_is_full(logd->journal) ? 1 : RELEASE_GAIN) >= cost) {
             write_snapshots(self, upto);
         } else {
             is_under_way = false;
@@ -341,7 +342,7 @@ void release_note(struct release *self)
     enum { HURRIED_MS = 100, STREAMS_PER_MS = 20 }; /* each look walks all streams */
     const struct logd *logd = self->logd;
     uint64_t wait_ms = logd->options.release_ms;
-    if (logd->journal != NULL && seal_is_hurried(logd)) {
+    if (logd->journal != NULL && (seal_is_hurried(logd) || logd->release_before != 0)) {
         wait_ms = min_u64(wait_ms, HURRIED_MS + hash64_count(logd->streams) / STREAMS_PER_MS);
     }
     loop_timer_ensure(logd->loop, &self->timer, wait_ms);

@@ -7,7 +7,8 @@
  *
  * Files are released from the oldest on, so the stream with the oldest records also keeps all newer
  * files; release_pinned_bytes tells how much one stream alone keeps. Snapshots are written when
- * only control entries keep files, and only if that releases four times their size. */
+ * only control entries keep files, and only if that releases four times their size, or if an
+ * erasure waits. */
 #ifndef LOGD_RECOVERY_RELEASE_H
 #define LOGD_RECOVERY_RELEASE_H
 

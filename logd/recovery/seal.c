@@ -9,6 +9,7 @@
 #include "common/store/bdb.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/job.h"
+#include "logd/chunk/stale.h"
 #include "logd/chunk/waste.h"
 #include "logd/recovery/database.h"
 #include "logd/recovery/join.h"
@@ -47,6 +48,7 @@ struct sealer {
     struct logd *logd;
     struct due *due; /* the largest first */
     size_t count;
+    uint64_t rounds;  /* that have begun */
     size_t begin;     /* the first stream of `job` */
     size_t next;      /* the next one, or the one that is being read */
     uint64_t most;    /* how much goes into the next file */
@@ -172,6 +174,7 @@ static uint64_t due_position(const struct logd *logd)
         bytes -= journal_file_bytes(logd->journal, seq, seq);
         seq++;
     }
+    seq = max_u64(seq, journal_file_of(logd->release_before));
     return seq > stats.first_seq ? seq << 32 : 0;
 }
 
@@ -368,13 +371,22 @@ static void find_waste(struct sealer *self)
     }
 }
 
-/* Small chunks. */
+/* Files with erased records, or else small chunks. */
 static void find_rows(struct sealer *self)
 {
     struct logd *logd = self->logd;
+    bool is_paused = loop_now_ms(logd->loop) < self->thin_after_ms;
+    self->thins = true;
+    if (!is_paused && stale_count(logd->chunks) != 0 && has_room(self)) {
+        waste_find_stale(logd->chunks, self->most < PLAN_BYTES ? self->most : UINT64_MAX, on_rest,
+                         logd);
+    }
+    if (self->count != 0) {
+        return;
+    }
     self->reserve = chunks_reserve(logd->chunks);
     self->most = PLAN_BYTES;
-    if (loop_now_ms(logd->loop) < self->thin_after_ms) {
+    if (is_paused) {
         joiner_note(self->joiner);
     } else {
         joiner_step(self->joiner, on_rest, logd);
@@ -405,6 +417,7 @@ static void begin_round(struct sealer *self)
     }
     if (self->count != 0) {
         qsort(self->due, self->count, sizeof(*self->due), compare);
+        self->rounds++;
         self->begin = 0;
         self->next = 0;
         self->job = job_new(logd->chunks, self->reserve);
@@ -439,6 +452,11 @@ void sealer_look(struct sealer *self)
 bool seal_is_hurried(const struct logd *logd)
 {
     return journal_is_full(logd->journal) && logd->idle_seconds < HURRY_SECONDS;
+}
+
+uint64_t sealer_round(const struct sealer *self)
+{
+    return self->count != 0 ? self->rounds : 0;
 }
 
 bool sealer_waits(const struct sealer *self)
@@ -728,7 +746,7 @@ static int save_removals(struct sealer *self)
     return error != 0 ? error : ERR_AGAIN;
 }
 
-/* Does the disk, an upload or a stream's removal wait for the end of this round? */
+/* Does the disk, an upload, an erasure or a stream's removal wait for the end of this round? */
 static bool is_awaited(const struct sealer *self)
 {
     const struct logd *logd = self->logd;
@@ -743,7 +761,8 @@ static bool is_awaited(const struct sealer *self)
             return true;
         }
     }
-    return logd->needs_room || fs_free_bytes(logd->dir_fd, &free_bytes) != 0 ||
+    return logd->needs_room || logd->release_before != 0 ||
+           fs_free_bytes(logd->dir_fd, &free_bytes) != 0 ||
            free_bytes < chunks_reserve(logd->chunks) + 2 * journal_goal(logd);
 }
 

@@ -7,7 +7,8 @@
  * loop reads that file's records itself. Streams with many records get files of their own, others
  * share one. Then trim_extents decides what the journal may release.
  *
- * The oldest files are also due while the extents of all streams take too much memory.
+ * The oldest files are also due while the extents of all streams take too much memory. So are
+ * the files for which an erasure waits.
  *
  * Removed records become blanks. Files with many of them are written again (chunk/waste.h), and so
  * are small chunks that follow each other (join.h).
@@ -29,6 +30,8 @@ struct sealer *sealer_new(struct logd *logd);
 void sealer_look(struct sealer *self);
 /* Is the disk full while entries are applied? Moves may then wait for each file that is freed. */
 bool seal_is_hurried(const struct logd *logd);
+/* The number of the running round of copies; 0: nothing is being copied. */
+uint64_t sealer_round(const struct sealer *self);
 /* Must sealer_look be called again, because there was an error, or room is missing? */
 bool sealer_waits(const struct sealer *self);
 /* Do a little, at the end of the loop's turn. Returns true if there is more to do at once. */

@@ -27,7 +27,8 @@ struct survey {
 
 uint64_t survey_blanks_below(const struct stream *stream)
 {
-    return stream->logd->lacks_store ? stream->next_offset : stream->shipped.end;
+    bool is_uploaded = !stream->logd->lacks_store && !stream->spec.transient;
+    return is_uploaded ? stream->shipped.end : stream->next_offset;
 }
 
 uint64_t survey_waste_below(const struct stream *stream)
@@ -43,13 +44,18 @@ static bool may_have_waste(const struct stream *stream)
            stream->replica != NULL && chunks_end(stream->logd->chunks, &stream->id) != 0;
 }
 
+bool survey_save_ids(const struct stream *stream)
+{
+    struct ids *ids = stream->ids;
+    return ids == NULL ||
+           ids_keep_below(ids, ids_keep_target(ids) != 0 ? ids_keep_target(ids)
+                                                         : stream->extents.first_offset) == 0;
+}
+
 /* Returns true if the stream is done. */
 static bool measure(struct survey *self, const struct stream *stream, uint64_t bytes_max)
 {
-    struct ids *ids = stream->ids;
-    if (ids != NULL &&
-        ids_keep_below(ids, ids_keep_target(ids) != 0 ? ids_keep_target(ids)
-                                                      : stream->extents.first_offset) != 0) {
+    if (!survey_save_ids(stream)) {
         self->is_outdated = true;
     }
     struct waste_stream of = {.id = &stream->id,

@@ -22,5 +22,7 @@ bool survey_turn(struct survey *self);
 uint64_t survey_blanks_below(const struct stream *stream);
 /* The same for records that are only in chunks: the database must have their message IDs. */
 uint64_t survey_waste_below(const struct stream *stream);
+/* Let the database get those IDs. Returns false while they are being written. */
+bool survey_save_ids(const struct stream *stream);
 
 #endif

@@ -230,6 +230,9 @@ static void finish(struct cleaner *self, struct stream *stream)
     if (stream != NULL && self->is_deleted && !self->has_failed) {
         bool is_first = memcmp(stream->shipped.key, erased, sizeof(erased)) != 0;
         memset(stream->shipped.key, 0, sizeof(stream->shipped.key));
+        if (self->has_found) {
+            store_forget_cached(self->store, &stream->id);
+        }
         if (!self->has_found && !is_first) {
             /* From now on nobody looks for objects of this stream. So not after the first look: an
              * upload may still be going on. */

@@ -14,7 +14,7 @@ void due_init(struct due_queue *self, struct logd *logd, struct store *store)
 
 bool due_can_ship(const struct stream *stream)
 {
-    return stream_may_upload(stream) && !stream_is_gone(stream) &&
+    return stream_may_upload(stream) && (!stream_is_gone(stream) || erasure_is_open(stream)) &&
            stream->ship.after_ms <= loop_now_ms(stream->logd->loop);
 }
 

@@ -330,6 +330,11 @@ static uint64_t age_ms(const struct lag *self)
     return self->pendings != NULL && interval_ms(self) != 0 ? pendings_age_ms(self->pendings) : 0;
 }
 
+struct sweeper *lag_sweeper(const struct lag *self)
+{
+    return self->sweeper;
+}
+
 uint64_t lag_overdue_s(const struct lag *self)
 {
     return age_ms(self) > store_max_lag_ms(self->store) ? age_ms(self) / 1000 : 0;

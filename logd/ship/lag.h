@@ -24,6 +24,8 @@ void lag_turn(struct lag *self);
  * `ship.is_checking_recent` meanwhile. */
 void lag_check(struct lag *self, struct stream *stream, uint32_t check);
 
+struct sweeper *lag_sweeper(const struct lag *self);
+
 /* The age of the oldest change that is not in the store, in seconds, if it is older than
  * `store.max_lag`; else 0. */
 uint64_t lag_overdue_s(const struct lag *self);

@@ -48,6 +48,7 @@ struct load {
     size_t count;
     size_t next;
     bool is_recalled; /* the names or the source are from an earlier fetch */
+    bool has_doubted; /* a listed object was not found */
     struct buf head;
     struct source *source;
     struct chunk_block block; /* the first one that is fetched */
@@ -189,6 +190,14 @@ static void fail_answer(struct load *self, enum bus_outcome outcome,
 static void ask_head(struct load *self);
 static void ask_list(struct load *self);
 
+/* An erasure deletes an object as soon as it has stored the next one. So even a new list may lack
+ * the right name, and is asked for once more. */
+static void doubt_list(struct load *self, int error)
+{
+    self->is_recalled |= error == ERR_NOT_FOUND && !self->has_doubted;
+    self->has_doubted |= error == ERR_NOT_FOUND;
+}
+
 /* A blank for a kept record says nothing: the disk or another object may have it. Let the block
  * begin after such blanks, and the fetch end before them. Returns 0; ERR_INCOMPLETE if the wanted
  * record is one of them; or ERR_CORRUPT. */
@@ -270,6 +279,7 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
         end(self, self->block.first, self->end);
         return;
     }
+    doubt_list(self, error);
     /* the records were uploaded again, or the object was replaced */
     if (self->next + 1 < self->count || error == ERR_INCOMPLETE ||
         (error == ERR_NOT_FOUND && self->is_recalled)) {
@@ -406,6 +416,7 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
             "gives it back");
         return;
     }
+    doubt_list(self, error);
     /* An upload that failed may have left an incomplete object. The next object has its records. */
     self->next++;
     buf_reset(&self->head);
@@ -420,6 +431,7 @@ static void ask_head(struct load *self)
         forget_pages(self->loader);
         self->is_recalled = false;
         self->count = self->next = 0;
+        chunk_object_before(&self->stream, self->offset, self->after);
         ask_list(self);
         return;
     }
@@ -541,6 +553,7 @@ static void begin(struct load *self, struct want *want)
     self->stream = mark->stream;
     chunk_object_before(&mark->stream, want->offset, self->after);
     self->is_recalled = true;
+    self->has_doubted = false;
     self->source = find_source(loader, mark, want->offset);
     if (self->source != NULL) {
         ask_records(self);

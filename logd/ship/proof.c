@@ -294,7 +294,10 @@ static void on_object(void *ud, enum bus_outcome outcome, const struct bus_messa
     self->has_blanks = false;
     self->is_rereading = is_unsure;
     self->next += !is_unsure;
-    if (error != 0 && !is_unsure && error != ERR_NOT_FOUND) { /* a list may be out of date */
+    /* A list may be out of date. During an erasure, it may also lack the object's successor. */
+    const struct cluster_erasures *erasures = &self->stream->logd->mode.erasures;
+    if (error != 0 && !is_unsure &&
+        (error != ERR_NOT_FOUND || erasures->done != erasures->newest)) {
         end(self, error);
     } else {
         go_on(self);

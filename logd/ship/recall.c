@@ -213,6 +213,9 @@ static void end_file(struct recaller *self, bool is_stored)
     struct stream *stream = self->stream;
     stream->ship.recall_after_ms = loop_now_ms(self->logd->loop) + (is_stored ? 0 : PAUSE_MS);
     trim_chunks(stream); /* it may have removed the records meanwhile */
+    if (is_stored) {
+        erasure_note_records(stream);
+    }
     if (is_stored && self->mends && is_wanted(stream)) {
         uint64_t count = ranges_clear_range(stream->ship.damaged, self->first, self->offset - 1);
         log_info("records of a damaged place were stored again",

@@ -26,6 +26,10 @@ static void on_names(void *ud, enum bus_outcome outcome, const struct bus_messag
     }
     struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
     VIEW_EACH (tier_object, object, listed.objects) {
+        if (!span_begins_with(object.name, span_of(self->prefix))) {
+            listed.more = false;
+            break;
+        }
         buf_set(&self->after, object.name);
         self->visit(self->ud, object.name, object.size);
     }
@@ -40,17 +44,19 @@ static void on_names(void *ud, enum bus_outcome outcome, const struct bus_messag
 
 static void list_next(struct listing *self)
 {
-    int error =
-        store_list(self->store, self->folder, buf_text(&self->after), LIST_MAX, on_names, self);
+    char folder[CHUNK_OBJECT_NAME_BYTES];
+    (void) snprintf(folder, sizeof(folder), "%s", self->prefix);
+    strrchr(folder, '/')[1] = '\0';
+    int error = store_list(self->store, folder, buf_text(&self->after), LIST_MAX, on_names, self);
     if (error != 0) {
         self->done(self->ud, error);
     }
 }
 
-void listing_start(struct listing *self, const char *folder)
+void listing_start(struct listing *self, const char *prefix)
 {
-    (void) snprintf(self->folder, sizeof(self->folder), "%s", folder);
-    buf_set(&self->after, span_of(folder));
+    (void) snprintf(self->prefix, sizeof(self->prefix), "%s", prefix);
+    buf_set(&self->after, span_of(prefix));
     list_next(self);
 }
 

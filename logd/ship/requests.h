@@ -13,10 +13,11 @@ struct listing {
     void (*visit)(void *ud, struct span name, uint64_t bytes);
     void (*done)(void *ud, int error); /* after an error, names may be missing */
     void *ud;
-    char folder[CHUNK_OBJECT_NAME_BYTES];
+    char prefix[CHUNK_OBJECT_NAME_BYTES];
     struct buf after;
 };
-void listing_start(struct listing *self, const char *folder);
+/* List the names that begin with `prefix`, which is a folder or longer. */
+void listing_start(struct listing *self, const char *prefix);
 void listing_release(struct listing *self);
 
 /* Set the first three fields. */

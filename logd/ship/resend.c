@@ -144,7 +144,7 @@ static void step(struct resender *self)
     self->offset = self->offset > stream->first_offset ? self->offset : stream->first_offset;
     self->offset = offset_set_skip(&stream->removal.removed, self->offset);
     if (stream->ship.missing != NULL && !stream_is_deleted(stream) &&
-        store_is_usable(self->store) &&
+        store_is_usable(self->store) && (stream_leads(stream) || !erasure_may_lag(stream)) &&
         ranges_find_from(stream->ship.missing, self->offset, &missing)) {
         self->offset = missing.first > self->offset ? missing.first : self->offset;
         place = chunks_find(chunks, &stream->id, self->offset);

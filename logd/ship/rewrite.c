@@ -77,7 +77,7 @@ static struct stream *current(const struct rewriter *self)
     struct stream *stream = streams_find(self->logd, folder->log_group);
     bool is_right = stream != NULL && stream_may_upload(stream) && !stream_is_gone(stream) &&
                     stream->term == folder->term && stream->repairs == folder->repairs &&
-                    stream->ship.missing == NULL;
+                    stream->ship.missing == NULL && !erasure_is_open(stream);
     return is_right && !self->is_given_up && store_is_usable(self->store) ? stream : NULL;
 }
 
@@ -490,6 +490,11 @@ void rewriter_add(struct rewriter *self, const struct stream *stream, const stru
 void rewriter_forget(struct rewriter *self)
 {
     self->is_given_up = true;
+}
+
+bool rewriter_uses(const struct rewriter *self, const struct stream *stream)
+{
+    return self->folder != NULL && self->folder->log_group == stream->log_group;
 }
 
 bool rewriter_is_idle(const struct rewriter *self)

@@ -30,6 +30,8 @@ void rewriter_add(struct rewriter *self, const struct stream *stream, const stru
 void rewriter_turn(struct rewriter *self);
 /* The store or its state has changed: what was read there does not count any more. */
 void rewriter_forget(struct rewriter *self);
+/* Is it working with this stream? It begins nothing while the stream has an open erasure. */
+bool rewriter_uses(const struct rewriter *self, const struct stream *stream);
 bool rewriter_is_idle(const struct rewriter *self);
 
 #endif

@@ -181,6 +181,11 @@ bool shipper_is_cleaning(const struct shipper *self)
     return !cleaner_is_idle(self->cleaner) || !rewriter_is_idle(self->rewriter);
 }
 
+bool shipper_may_copy(const struct shipper *self, const struct stream *stream)
+{
+    return rewriter_uses(self->rewriter, stream) || auditor_uses(self->auditor, stream);
+}
+
 uint64_t shipper_round_ms(const struct shipper *self)
 {
     return self->began_ms;

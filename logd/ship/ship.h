@@ -26,6 +26,8 @@ void shipper_want_head(struct shipper *self, struct stream *stream);
 void shipper_begin_round(struct shipper *self);
 /* Is a round still deleting or rewriting objects? */
 bool shipper_is_cleaning(const struct shipper *self);
+/* May a new object with the stream's older records be on its way to the store? */
+bool shipper_may_copy(const struct shipper *self, const struct stream *stream);
 /* The loop's time when the last round began; 0: there was none. */
 uint64_t shipper_round_ms(const struct shipper *self);
 

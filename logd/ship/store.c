@@ -267,11 +267,25 @@ int store_remove(struct store *self, const char *name, bus_done_fn *done, void *
     return ask(self, RAILGUN__BUS_TYPE__BUS_TIER_DELETE, &meta, NULL, done, ud);
 }
 
+int store_uncache(struct store *self, const char *folder, bus_done_fn *done, void *ud)
+{
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, tier_list, WITH(prefix, span_of(folder)));
+    return ask(self, RAILGUN__BUS_TYPE__BUS_TIER_UNCACHE, &meta, NULL, done, ud);
+}
+
 static void on_deleted(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     (void) ud;
     (void) outcome;
     (void) reply;
+}
+
+void store_forget_cached(struct store *self, const struct uuid *stream)
+{
+    char folder[CHUNK_OBJECT_NAME_BYTES];
+    chunk_object_folder(stream, folder);
+    (void) store_uncache(self, folder, on_deleted, NULL);
 }
 
 void store_delete(struct store *self, const char *name)

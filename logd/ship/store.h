@@ -39,8 +39,11 @@ int store_get(struct store *self, const char *name, uint64_t position, uint64_t 
 int store_list(struct store *self, const char *folder, const char *after, uint32_t limit,
                bus_done_fn *done, void *ud);
 int store_remove(struct store *self, const char *name, bus_done_fn *done, void *ud);
+int store_uncache(struct store *self, const char *folder, bus_done_fn *done, void *ud);
 /* Do not wait for the result: an object that stays only wastes space. */
 void store_delete(struct store *self, const char *name);
+/* Likewise for the cached parts of a deleted stream: its key is gone, and they expire in a day. */
+void store_forget_cached(struct store *self, const struct uuid *stream);
 
 /* From the bus: tierd says whether the store works; raftd has other settings. */
 void store_take_state(struct store *self, struct span meta);

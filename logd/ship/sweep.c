@@ -26,6 +26,9 @@ struct head { /* the newest one of a stream */
     bool is_asked;
     bool is_read;
     struct recent_state state;
+    uint64_t erasure; /* these three as `begun`, `index` and `end` in struct erasure */
+    uint64_t erasure_index;
+    uint64_t erasure_end;
 };
 
 struct object {
@@ -51,7 +54,12 @@ struct sweeper {
     int patrol_error;
     bool has_damaged;
     uint64_t copied_us; /* when parts were last copied into a new object */
+    struct sweep_erasure erasure;
+    bool wants_erasing;
+    int erase_error;
     /* the sweep: */
+    bool is_erasing;
+    bool keeps_erased; /* an object that stays, or a copied part, may have erased records */
     uint64_t deleted_until_us;
     struct hash *heads;
     struct buf objects; /* an array of struct object */
@@ -110,6 +118,7 @@ static void end(struct sweeper *self)
     slice_release(&self->content);
     self->kept_count = 0;
     self->is_busy = false;
+    self->is_erasing = false;
 }
 
 /* --- deleting --- */
@@ -194,9 +203,23 @@ static bool is_needed(const struct sweeper *self)
     return !head->is_read || !recent_is_replaced(&self->part.state, &head->state);
 }
 
+/* Is the part from before an erasure that the cluster has not finished? */
+static bool may_have_erased(const struct sweeper *self)
+{
+    const struct head *head = head_of_part(self);
+    const struct recent_state *part = &self->part.state;
+    uint64_t wanted = self->erasure.wanted(self->erasure.ud, &self->part.stream);
+    if (head == NULL || !head->is_read || head->erasure < wanted) {
+        return wanted != 0;
+    }
+    return head->erasure > self->logd->mode.erasures.done &&
+           (part->first < head->erasure_end || part->applied_index < head->erasure_index);
+}
+
 static void keep_if_needed(struct sweeper *self)
 {
     if (is_needed(self)) {
+        self->keeps_erased |= self->is_erasing && may_have_erased(self);
         recent_copy_part(&self->kept, &self->part);
         self->kept_count++;
     }
@@ -213,6 +236,11 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
         request_error(outcome, reply) == 0 &&
         stream_head_read(store_master_keys(self->store), reply->body.bytes, &state) == 0 &&
         recent_state_read(buf_span(&state), &head->state) == 0;
+    struct erasure_view erasure =
+        erasure_view(stream_state_view(state_content_view(buf_span(&state)).stream).erasure);
+    head->erasure = erasure.begun;
+    head->erasure_index = erasure.index;
+    head->erasure_end = erasure.end;
     keep_if_needed(self);
     sort_parts(self);
 }
@@ -243,6 +271,7 @@ static void on_object(void *ud, enum bus_outcome outcome, const struct bus_messa
         (!recent_is_whole(reply->body.bytes) && object->stays_if_damaged) ||
         (!patrol_is_own(self->patrol, object->name) && recent_has_newer_format(reply->body.bytes));
     if (object->stays) {
+        self->keeps_erased = true;
         end_object(self);
         return;
     }
@@ -255,6 +284,7 @@ static void read_next(struct sweeper *self)
 {
     if (self->next == self->objects.size / sizeof(struct object)) {
         self->swept_ms = self->round_ms;
+        self->erase_error = self->is_erasing && !self->keeps_erased ? 0 : self->erase_error;
         end(self);
     } else if (!store_is_usable(self->store) ||
                store_get(self->store, object_at(self, self->next)->name, 0, 0, on_object, self) !=
@@ -312,7 +342,9 @@ static void on_name(void *ud, struct span name, uint64_t bytes)
     if (!recent_parse_name(name, ".rgr", &disk, &time_us)) {
         return;
     }
-    if (uuid_equal(&disk, &self->logd->disk) || time_us < days_ago_us(self, OTHERS_DAYS)) {
+    bool is_orphan = self->is_erasing && !self->erasure.is_member(self->erasure.ud, &disk);
+    if (uuid_equal(&disk, &self->logd->disk) || is_orphan ||
+        time_us < days_ago_us(self, OTHERS_DAYS)) {
         object.stays_if_damaged =
             time_us > days_ago_us(self, DAMAGED_DAYS) || time_us <= self->deleted_until_us;
         (void) str_copy(object.name, sizeof(object.name), name); /* it fits */
@@ -406,6 +438,30 @@ void sweeper_note_written(struct sweeper *self, const struct writing *written)
     patrol_note_written(self->patrol, written->name, written->bytes);
 }
 
+/* --- erasures --- */
+
+void sweeper_erase(struct sweeper *self, struct sweep_erasure erasure)
+{
+    self->erasure = erasure;
+    self->wants_erasing = true;
+}
+
+int sweeper_erase_error(const struct sweeper *self)
+{
+    return self->wants_erasing || self->is_erasing ? ERR_INCOMPLETE : self->erase_error;
+}
+
+static void begin_erasing(struct sweeper *self)
+{
+    self->wants_erasing = false;
+    self->is_erasing = true;
+    self->keeps_erased = false;
+    self->erase_error = ERR_AGAIN;
+    self->round_ms = self->swept_ms; /* this is not the sweep of a round */
+    self->deleted_until_us = deleted_until_us(self);
+    list(self, RECENT_FOLDER, on_name, on_names);
+}
+
 /* --- turns --- */
 
 static bool is_uploading(const struct logd *logd)
@@ -424,7 +480,13 @@ bool sweeper_look(struct sweeper *self)
     struct logd *logd = self->logd;
     bool has_lost = self->has_lost;
     self->has_lost = false;
-    if (self->is_busy || !store_is_usable(self->store) || loop_now_ms(logd->loop) < self->look_ms) {
+    if (self->is_busy || !store_is_usable(self->store)) {
+        return has_lost;
+    }
+    if (self->wants_erasing) {
+        begin_erasing(self);
+    }
+    if (self->is_busy || loop_now_ms(logd->loop) < self->look_ms) {
         return has_lost;
     }
     self->look_ms = loop_now_ms(logd->loop) + store_max_lag_ms(self->store);

@@ -33,6 +33,20 @@ void sweeper_check(struct sweeper *self, enum patrol_reach reach);
 /* How has it ended? ERR_INCOMPLETE: not yet. */
 int sweeper_check_error(const struct sweeper *self);
 
+struct sweep_erasure {
+    /* The number of the stream's unfinished erasure; 0: it has none. */
+    uint64_t (*wanted)(void *ud, const struct uuid *stream);
+    /* Does another node of the cluster sweep the objects of this disk? */
+    bool (*is_member)(void *ud, const struct uuid *disk);
+    void *ud;
+};
+/* Let the next look begin a sweep for an erasure. It also takes the objects of disks that are not in
+ * the cluster. */
+void sweeper_erase(struct sweeper *self, struct sweep_erasure erasure);
+/* How has it ended? 0: no object has a part from before an unfinished erasure; ERR_AGAIN: some may;
+ * ERR_INCOMPLETE: not yet. */
+int sweeper_erase_error(const struct sweeper *self);
+
 /* Has the last patrol found damaged objects, and can they be swept now? */
 bool sweeper_has_damaged(const struct sweeper *self);
 void sweeper_sweep_damaged(struct sweeper *self);

@@ -19,6 +19,7 @@
 #include "logd/records/log_clock.h"
 #include "logd/records/outbox.h"
 #include "logd/stream/copy.h"
+#include "logd/stream/erasure.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/listeners.h"
 #include "logd/stream/producer_txns.h"
@@ -152,6 +153,7 @@ struct stream {
 
     struct copy copy;
     struct removal removal;
+    struct erasure erasure;
     struct producer_txns txns;
     struct compaction compaction;
     struct stream_size size;

@@ -62,6 +62,7 @@ static void stream_delete(struct stream *self)
     producer_txns_refuse(self, ERR_STREAM_DELETED);
     producer_txns_release(self);
     removal_release(self);
+    buf_release(&self->last_id);
     self->first_offset = self->next_offset;
     logd->look_for_unused_files = true;
 }

@@ -236,6 +236,9 @@ int removal_apply(struct stream *stream, uint64_t index, struct span entry)
     if (fields.has_timer_mark) {
         buf_set(&self->timer_mark, fields.timer_mark);
     }
+    if (fields.has_erasure) {
+        erasure_apply(stream, index, fields.erasure);
+    }
     /* During recovery, next_offset may be too low: the journal has released sealed records. */
     uint64_t end = stream->replica != NULL ? stream->next_offset : UINT64_MAX;
     uint64_t count = offset_set_add_from(&self->removed, &offsets, stream->first_offset, end);

@@ -91,6 +91,7 @@ static void stream_release(struct stream *stream)
     buf_release(&stream->copy.remarks);
     buf_release(&stream->copy.proposed);
     buf_release(&stream->last_id);
+    buf_release(&stream->erasure.copiers);
     timeline_release(&stream->timeline);
     list_remove(&stream->config_link);
     list_remove(&stream->unsaved_link);
@@ -345,6 +346,7 @@ static int stream_apply_config(struct stream *self, const struct journal_entry *
         self->frozen_index = entry->index;
     }
     if (self->repairs != repairs) {
+        erasure_note_records(self);
         repeats_apply_repair(self, self->replica != NULL ? stream_present_us(self) : entry->ts_us);
     }
     return error;

@@ -114,6 +114,9 @@ static void target_failed(struct stream *stream, struct outbox_target *target, i
         return;
     }
     (*stream->groups->count->output_errors)++;
+    struct logd *logd = stream->logd;
+    logd->refusing = logd->refusing != NULL ? logd->refusing : ranges_new();
+    ranges_set(logd->refusing, target->log_group, target->log_group, now_ms);
     if (progress->error != error) {
         log_warn("a stream does not take the outputs of transactions",
                  "log_group=%" PRIu64 " target=%" PRIu64 " error=%s action=\"tried again\"",
@@ -468,6 +471,20 @@ const char *outputs_why_waiting(const struct stream *stream)
         }
     }
     return NULL;
+}
+
+void outputs_report_refusing(struct logd *logd, struct buf *out)
+{
+    enum { LATELY_MS = RETRY_MS_MAX + 3000 };
+    RANGE_EACH (run, logd->refusing) {
+        if (loop_now_ms(logd->loop) > run.value + LATELY_MS) {
+            (void) ranges_clear_range(logd->refusing, run.first, run.last); /* all of them */
+            continue;
+        }
+        for (uint64_t log_group = run.first; log_group <= run.last; log_group++) {
+            pb_append_varint(out, DAEMON_REPORT__REFUSING, log_group);
+        }
+    }
 }
 
 bool outputs_are_stuck(const struct stream *stream)

@@ -30,6 +30,8 @@ void outputs_catalog_changed(struct logd *logd);
 void outputs_append_info(const struct stream *stream, struct buf *info);
 /* Why a target does not take its outputs, for people; NULL: none has refused them. */
 const char *outputs_why_waiting(const struct stream *stream);
+/* Append DaemonReport.refusing. */
+void outputs_report_refusing(struct logd *logd, struct buf *out);
 /* Does this replica lead, and has a target refused its outputs for long? Timers report that
  * themselves. */
 bool outputs_are_stuck(const struct stream *stream);
