@@ -1,7 +1,9 @@
 /* repeat: see the header. A request without a row is never sent again once it may have acted. */
 #include "common/wire/repeat.h"
 
+#include "common/base/hash.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -186,4 +188,32 @@ unsigned repeat_of_request(uint16_t type, struct span meta)
 unsigned repeat_of_frame(uint32_t field, struct span body)
 {
     return look_up(0, field, body);
+}
+
+static struct repeat_object object_named(struct span name, struct span group)
+{
+    return (struct repeat_object){hash_bytes(name, 0) | 1,
+                                  group.size != 0 ? hash_bytes(group, 0) | 1 : 0};
+}
+
+struct repeat_object repeat_object_of(uint16_t type, struct span meta)
+{
+    if (type == BUS(CATALOG_ENSURE)) {
+        struct ensure_view ensure = ensure_view(catalog_ensure_view(meta).ensure);
+        return object_named(ensure.name, ensure.group);
+    }
+    if (type == BUS(CATALOG_DELETE)) {
+        struct delete_view deletion = delete_view(catalog_delete_view(meta).delete_);
+        return object_named(deletion.name, deletion.group);
+    }
+    if (type == BUS(CATALOG_LOCK)) {
+        struct lock_view lock = lock_view(catalog_lock_view(meta).lock);
+        return object_named(lock.name, lock.group);
+    }
+    if (type == BUS(CATALOG_UNDELETE)) {
+        struct undelete_view undelete = undelete_view(catalog_undelete_view(meta).undelete);
+        return undelete.has_new_name ? (struct repeat_object){0}
+                                     : object_named(undelete.name, span_of(""));
+    }
+    return (struct repeat_object){0};
 }

@@ -25,6 +25,19 @@ unsigned repeat_of_request(uint16_t type, struct span meta);
 /* `field` is a field of Frame.body. */
 unsigned repeat_of_frame(uint32_t field, struct span body);
 
+/* What a change of the catalogue is about: hashes of names. */
+struct repeat_object {
+    uint64_t name;  /* of a stream or exchange; 0: the request names no single object */
+    uint64_t group; /* 0: the stream with all its groups */
+};
+struct repeat_object repeat_object_of(uint16_t type, struct span meta);
+/* Are both known, and different? Then the order of their changes does not matter. */
+static inline bool repeat_are_apart(struct repeat_object a, struct repeat_object b)
+{
+    return a.name != 0 && b.name != 0 &&
+           (a.name != b.name || (a.group != 0 && b.group != 0 && a.group != b.group));
+}
+
 /* May a request with these traits be sent again without a stamp, although it may have acted? */
 static inline bool repeat_is_harmless(unsigned traits)
 {

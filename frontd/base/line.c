@@ -6,7 +6,8 @@
  *
  * After a temporary refusal, only the refused request pauses. A refused change *blocks* the later
  * requests of its client. If such a request was sent already and succeeds, the change has been
- * overtaken, and is not repeated. A change with REPEAT_ALONE blocks from the start. */
+ * overtaken, and is not repeated. A change with REPEAT_ALONE blocks from the start, and so
+ * does a change of the catalogue as soon as its client asks for another change of the same object. */
 #include "frontd/base/line.h"
 
 #include "common/base/err.h"
@@ -198,6 +199,22 @@ static bool is_blocked(const struct request *request)
     return blocker != NULL && blocker->repeat.place < request->repeat.place;
 }
 
+/* Let the request wait for its client's earlier changes of the same object. */
+static void follow_same_object(const struct request *request)
+{
+    struct repeat_object object = request->repeat.object;
+    if (object.name == 0 || request->client == 0) {
+        return;
+    }
+    LIST_EACH (struct request, each, &request->repeat.line->requests, repeat.of_line) {
+        if (each != request && each->client == request->client && each->repeat.object.name != 0 &&
+            !repeat_are_apart(each->repeat.object, object)) {
+            each->repeat.traits |= REPEAT_ALONE;
+            note_blocker(each);
+        }
+    }
+}
+
 /* This change has succeeded, so its client's earlier changes that still wait would act too late. */
 static void overtake(const struct request *request)
 {
@@ -210,8 +227,9 @@ static void overtake(const struct request *request)
         if (each == request) {
             break; /* a client's requests are in the order of asking */
         }
-        each->repeat.is_overtaken |=
-            each->client == request->client && is_change(each) && each->repeat.is_waiting;
+        each->repeat.is_overtaken |= each->client == request->client && is_change(each) &&
+                                     each->repeat.is_waiting &&
+                                     !repeat_are_apart(each->repeat.object, request->repeat.object);
     }
     look_at(lines_of(request), line, now_of(request));
 }
@@ -362,7 +380,8 @@ void line_ask(struct line *self, struct request *request, const struct bus_outgo
                                               .then = request->done,
                                               .place = ++lines->last_place,
                                               .meta_size = request->meta.size,
-                                              .traits = traits};
+                                              .traits = traits,
+                                              .object = repeat_object_of(out->type, out->meta)};
     list_init(&request->repeat.of_numbered);
     list_push_back(&self->requests, &request->repeat.of_line);
     request->done = on_attempt_end;
@@ -377,6 +396,7 @@ void line_ask(struct line *self, struct request *request, const struct bus_outgo
     }
     request->deadline_ms += wait_ms;
     note_revision_at_arrival(request);
+    follow_same_object(request);
     note_blocker(request);
     if (may_send(request)) {
         send_attempt(request);

@@ -13,6 +13,7 @@
 #include "common/base/list.h"
 #include "common/base/payload.h"
 #include "common/bus/bus.h"
+#include "common/wire/repeat.h"
 
 struct frontd;
 struct gathering;
@@ -41,8 +42,9 @@ struct request_repeat {
     uint64_t due_ms;       /* the end of that pause */
     uint64_t waiting_bytes;
     size_t meta_size; /* without the fields that each attempt appends */
-    unsigned traits;  /* see common/wire/repeat.h */
-    bool is_waiting;  /* no upstream has it */
+    unsigned traits;  /* these two: see common/wire/repeat.h */
+    struct repeat_object object;
+    bool is_waiting; /* no upstream has it */
     bool was_sent;
     bool is_identified; /* `number` and `is_repeatable` are decided */
     bool is_repeatable; /* even if it may have acted */
