@@ -22,7 +22,7 @@ enum {
     SEGMENT_LARGE_BYTES = 2 << 20,
     BUCKETS_PER_ID = 2,   /* with this ratio, three of five new IDs find an empty bucket */
     BUCKETS_SMALL = 8192, /* smaller tables are not worth releasing */
-    SPLIT_AHEAD = 8,
+    SPLIT_AHEAD = 16,
     SHRINK_IDS_MAX = 1 << 18, /* with more IDs, shrinking would hold up the loop */
 };
 
@@ -246,15 +246,31 @@ static void heads_make(struct ids_hot *self, uint64_t buckets)
     }
 }
 
+/* Prefetch the entry that follows `skipped` others in a chain. Those were prefetched before. */
+static void chain_prefetch(const struct ids_hot *self, uint64_t bucket, unsigned skipped)
+{
+    uint64_t place;
+    uint32_t link = *head_at(self, bucket);
+    for (; link_follow(self, link, &place); skipped--) {
+        const struct slot *slot = slot_at(self, place);
+        if (skipped == 0) { /* the key and the link may lie in two cache lines */
+            __builtin_prefetch(slot);
+            __builtin_prefetch(&slot->prev);
+            return;
+        }
+        link = slot->prev;
+    }
+}
+
 /* Add a bucket: about half of the entries of an existing bucket move to it. */
 static void heads_split(struct ids_hot *self)
 {
     uint64_t level = self->level;
     uint64_t old = self->buckets - level;
     uint64_t place;
-    uint64_t ahead = old + SPLIT_AHEAD;
-    if (ahead < self->buckets && link_follow(self, *head_at(self, ahead), &place)) {
-        __builtin_prefetch(slot_at(self, place), 1);
+    if (old + 2 * SPLIT_AHEAD < self->buckets) {
+        chain_prefetch(self, old + 2 * SPLIT_AHEAD, 0);
+        chain_prefetch(self, old + SPLIT_AHEAD, 1);
     }
     uint32_t *ends[2] = {head_at(self, old), heads_add(self)};
     uint32_t link = *ends[0];
@@ -304,10 +320,8 @@ void ids_hot_prefetch(const struct ids_hot *self, const struct ids_key *key)
 
 void ids_hot_prefetch_entry(const struct ids_hot *self, const struct ids_key *key)
 {
-    uint64_t place;
-    if (self->buckets != 0 &&
-        link_follow(self, *head_at(self, bucket_of(self, key->low)), &place)) {
-        __builtin_prefetch(slot_at(self, place));
+    if (self->buckets != 0) {
+        chain_prefetch(self, bucket_of(self, key->low), 0);
     }
 }
 

@@ -2,7 +2,7 @@
  * crash and hand over at each step, replicas are copied anew, and the store loses objects. No kept
  * record may be lost on a disk or in a restore, and no erased one may be left when the erasure is
  * done. The model also breaks each rule, to show that the rule is needed. A set of offsets is a
- * mask. @rooms logd/erase */
+ * mask. */
 #include "common/base/rand.h"
 #include "tests/lib/test.h"
 
@@ -318,7 +318,7 @@ static bool run(enum broken broken, uint64_t seed)
 {
     static struct world world;
     world = (struct world){.broken = broken};
-    prng_seed(&world.prng, seed);
+    prng_init(&world.prng, seed);
     for (unsigned i = 0; i < STEPS; i++) {
         act(&world, i < FAULTY_STEPS);
         if (!is_right(&world)) {
