@@ -195,6 +195,7 @@ static bool take_step(struct world *self)
                self->broken == LEADER_SKIPS_ITS_ROUND;
     case OBJECTS:
         return self->lost == 0 && !rewrite(self);
+    case DONE:
     default:
         self->done = self->begun;
         return true;
