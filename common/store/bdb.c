@@ -16,7 +16,6 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -128,7 +127,8 @@ int bdb_check(struct bdb *self, int error)
  * process has freed before, such as records, to its files. */
 static void *bdb_allocate_zeroed(size_t size)
 {
-    return calloc(1, size);
+    void *memory = mem_try_new(size);
+    return memory != NULL ? memset(memory, 0, size) : NULL;
 }
 
 static int bdb_env_open(struct bdb *self)

@@ -21,7 +21,7 @@ enum {
 
 #define BDB_FILE_NAME(table) STR_FORMAT(BDB_NAME_MAX + 4, "%s.db", (table))
 #define BDB_BAD_SUFFIX       ".bad-"
-#define BDB_SEAL_KEY         span_make("", 1) /* the users of this module have no keys of one byte */
+#define BDB_SEAL_KEY         span_make("", 1) /* callers have no keys of one byte */
 
 /* How far a wipe is. All zero: no wipe is under way. */
 struct bdb_wipe {

@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/thread.h"
 #include "common/store/bdb_room.h"
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
@@ -192,7 +193,9 @@ static int close_replaced(DB *db)
     db_pgno_t last = 0;
     u_int32_t page_bytes = 0;
     int error = db->get_pagesize(db, &page_bytes);
-    error = error != 0 ? error : pages->get_last_pgno(pages, &last);
+    if (error == 0) {
+        error = pages->get_last_pgno(pages, &last);
+    }
     for (db_pgno_t i = 1; error == 0 && i <= last; i++) { /* page 0 has no rows */
         db_pgno_t number = i;
         void *page = NULL;
@@ -207,17 +210,34 @@ static int close_replaced(DB *db)
     return error != 0 ? error : closed;
 }
 
-static int replace_table(struct bdb *self, struct bdb_table *table)
+static void *free_file(void *ud)
 {
-    int error = 0;
-    if ((error = end_copy(self, table)) != 0 || (error = force_checkpoint(self)) != 0) {
-        return error;
+    int *fd = ud;
+    fs_free_in_steps(*fd);
+    fs_close(*fd);
+    mem_free(fd);
+    return NULL;
+}
+
+/* Freeing a deleted file can take as long as many steps, so a thread of its own does that.
+ * Takes the descriptor. */
+static void free_in_background(int fd)
+{
+    pthread_t thread;
+    int *own = MEM_NEW(int);
+    *own = fd;
+    if (thread_start_masked(&thread, free_file, own) == 0) {
+        (void) pthread_detach(thread); /* cannot fail: the thread exists */
+    } else {
+        (void) free_file(own);
     }
-    if (rename(PATH_IN(self, COPY_NAME), PATH_IN(self, BDB_FILE_NAME(table->name))) != 0) {
-        return err_from_errno(errno);
-    }
-    /* The log must not get changes of the new file while a power loss can bring back the old one. */
-    error = sync_dir(self->dir);
+}
+
+/* Continue with the copy, which has got the table's name. */
+static int reopen_table(struct bdb *self, struct bdb_table *table)
+{
+    /* The log must get no change of the new file while a power loss can undo the rename. */
+    int error = sync_dir(self->dir);
     if (error != 0) {
         self->poisoned = true;
         return error;
@@ -228,6 +248,27 @@ static int replace_table(struct bdb *self, struct bdb_table *table)
     self->wipe.tables_done++;
     error = bdb_check(self, close_replaced(old));
     return error != 0 ? error : bdb_check(self, bdb_file_open(self, table->name, NULL, &table->db));
+}
+
+static int replace_table(struct bdb *self, struct bdb_table *table)
+{
+    int error = 0;
+    if ((error = end_copy(self, table)) != 0 || (error = force_checkpoint(self)) != 0) {
+        return error;
+    }
+    const char *path = PATH_IN(self, BDB_FILE_NAME(table->name));
+    int old_fd = fs_open_file(NULL, AT_FDCWD, path, O_WRONLY);
+    if (old_fd < 0) {
+        return old_fd;
+    }
+    error = rename(PATH_IN(self, COPY_NAME), path) == 0 ? reopen_table(self, table)
+                                                        : err_from_errno(errno);
+    if (error == 0) {
+        free_in_background(old_fd);
+    } else {
+        fs_close(old_fd);
+    }
+    return error;
 }
 
 /* --- the log --- */
@@ -252,7 +293,9 @@ static int fill_log_file(DB_ENV *env)
     int error = read_log_number(env, &first);
     for (uint32_t number = first; error == 0 && number == first;) {
         error = env->log_printf(env, NULL, "%*s", FILLER_BYTES, "");
-        error = error != 0 ? error : read_log_number(env, &number);
+        if (error == 0) {
+            error = read_log_number(env, &number);
+        }
     }
     return error;
 }

@@ -106,6 +106,16 @@ int fs_unlink(const struct fs_ops *ops, int dir_fd, const char *name)
     return result == 0 || errno == ENOENT ? 0 : err_from_errno(errno);
 }
 
+void fs_free_in_steps(int fd)
+{
+    enum { STEP_BYTES = 4 << 20 };
+    struct stat info;
+    off_t size = fstat(fd, &info) == 0 && info.st_nlink == 0 ? info.st_size : 0;
+    while (size > STEP_BYTES && ftruncate(fd, size - STEP_BYTES) == 0) {
+        size -= STEP_BYTES;
+    }
+}
+
 bool fs_has_file(int dir_fd, const char *name)
 {
     /* Not faccessat: with AT_SYMLINK_NOFOLLOW it fails in containers of older Docker versions,

@@ -72,6 +72,10 @@ int fs_allocate(const struct fs_ops *ops, int fd, uint64_t position, uint64_t si
 int fs_rename(const struct fs_ops *ops, int dir_fd, const char *from, const char *to);
 int fs_unlink(const struct fs_ops *ops, int dir_fd, const char *name);
 
+/* Free the space of a file whose removal is durable. A disk that is told to discard a whole file at
+ * once makes other syncs wait for that. If this fails, closing frees the rest. */
+void fs_free_in_steps(int fd);
+
 /* Is there a file or link of this name? If an error prevents the answer, returns true, so that
  * nobody writes a new file over an existing one. */
 bool fs_has_file(int dir_fd, const char *name);

@@ -42,7 +42,6 @@ enum {
      * rate for records. */
     BULK_ROUND_BYTES = 48 << 10,
     BULK_LOOK_MS = 100,
-    FREE_STEP_BYTES = 4 << 20,
 };
 
 /* --- room --- */
@@ -260,17 +259,6 @@ int journal_prepare_file(struct journal *self, uint64_t bytes,
     return 0;
 }
 
-/* Free the space of a file whose removal is durable. A disk that is told to discard a whole file at
- * once makes the writer's sync wait for that. If this fails, closing frees the rest. */
-static void free_in_steps(int fd)
-{
-    struct stat info;
-    off_t size = fstat(fd, &info) == 0 && info.st_nlink == 0 ? info.st_size : 0;
-    while (size > FREE_STEP_BYTES && ftruncate(fd, size - FREE_STEP_BYTES) == 0) {
-        size -= FREE_STEP_BYTES;
-    }
-}
-
 /* Returns JOURNAL_SPARES_MAX if there is no spare file. */
 static unsigned first_spare(const struct journal *self)
 {
@@ -296,11 +284,13 @@ void journal_prepare_delete_spare(struct journal *self)
     LOCAL_FD(fd, fs_open_file(NULL, self->dir_fd, name, O_WRONLY));
     self->preparer.spares[slot] = false;
     int error = fs_unlink(self->ops, self->dir_fd, name);
-    error = error != 0 ? error : fs_sync_dir(self->ops, self->dir_fd);
+    if (error == 0) {
+        error = fs_sync_dir(self->ops, self->dir_fd);
+    }
     if (error == ERR_IO) {
         journal_poison(self);
     } else if (error == 0 && fd >= 0) {
-        free_in_steps(fd);
+        fs_free_in_steps(fd);
     }
 }
 
@@ -330,7 +320,7 @@ int journal_prepare_recycle(struct journal *self, const struct journal_file_head
      * missing. */
     error = error == 0 ? fs_sync_dir(self->ops, self->dir_fd) : error;
     if (error == 0 && fd >= 0) {
-        free_in_steps(fd);
+        fs_free_in_steps(fd);
     }
     return error;
 }

@@ -132,6 +132,23 @@ TEST(a_wipe_leaves_no_earlier_value_and_later_pages_inherit_none)
     ck_assert_uint_eq(check_rows(bdb, "groups", ROWS), 1);
 }
 
+TEST(a_wipe_also_takes_tables_that_were_not_created_as_wipeable)
+{
+    const char *parent = test_folder();
+    struct bdb *bdb CLOSED_BY(bdb_close) = NULL;
+    bool rebuilt = true;
+    ck_assert_int_eq(bdb_open(STR_FORMAT(400, "%s/db", parent), 0, names, &rebuilt, &bdb), 0);
+    put_rows(bdb, "streams", ROWS, 0);
+    bdb_close(&bdb);
+    bdb = open_in(parent);
+    put_rows(bdb, "streams", ROWS, 1);
+    (void) wipe(bdb);
+    bdb_close(&bdb);
+    ck_assert(!marks_are_in(parent));
+    bdb = open_in(parent);
+    ck_assert_uint_eq(check_rows(bdb, "streams", ROWS), 1);
+}
+
 /* Write new versions and wipe, until the process is killed. Reports each committed version. */
 static void wipe_for_ever(const char *parent, uint8_t version, int report_fd)
 {

@@ -135,6 +135,34 @@ TEST(a_second_wipe_starts_over_with_a_newer_file)
     ck_assert(!marks_are_in(dir));
 }
 
+/* The first files are larger than the later ones, and the owner writes small rounds itself. */
+TEST(wipes_end_while_entries_keep_coming)
+{
+    const char *dir = test_folder();
+    struct journal_options options = lib_options(dir);
+    struct journal *journal CLOSED_BY(journal_close) = NULL;
+    struct lib_done done = {0};
+    options.file_bytes = UINT64_C(4) * LIB_FILE_BYTES;
+    ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
+    fill_marked(journal, 1);
+    journal_close(&journal);
+    journal = lib_open(dir, NULL);
+    for (unsigned wipes = 0; wipes < 10; wipes++) {
+        journal_wipe_begin(journal);
+        while (!journal_wipe_finish(journal)) {
+            unsigned count = done.count + 1;
+            ck_assert_int_eq(lib_append(journal, 2, count, wipes % 2 == 0 ? 100 : 70000), 0);
+            if (journal_submit_now(journal)) {
+                (void) journal_poll(journal, lib_note_done, &done);
+            }
+            lib_wait(journal, &done, count);
+            journal_release_before(journal, journal_wipe_position(journal));
+        }
+    }
+    ck_assert_uint_eq(done.bad, 0);
+    ck_assert(!marks_are_in(dir));
+}
+
 struct disk {
     atomic_bool is_full;
     atomic_uint refusals;
