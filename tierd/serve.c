@@ -26,6 +26,7 @@ static const uint16_t types[] = {
     [JOB_LIST] = RAILGUN__BUS_TYPE__BUS_TIER_LIST,
     [JOB_DELETE] = RAILGUN__BUS_TYPE__BUS_TIER_DELETE,
     [JOB_CHECK] = RAILGUN__BUS_TYPE__BUS_TIER_CHECK,
+    [JOB_UNCACHE] = RAILGUN__BUS_TYPE__BUS_TIER_UNCACHE,
 };
 
 struct serve {
@@ -228,8 +229,8 @@ static bool is_one_object(const struct job *job)
 static bool is_about_store(const struct job *job)
 {
     bool is_other = job->is_outdated || job->address != NULL || job->cache.address[0] != '\0';
-    bool is_cache =
-        job->cache_use == CACHE_HIT || (job->kind == JOB_CHECK && job->cache_problem[0] != '\0');
+    bool is_cache = job->cache_use == CACHE_HIT || job->kind == JOB_UNCACHE ||
+                    (job->kind == JOB_CHECK && job->cache_problem[0] != '\0');
     bool is_deleted = job->kind == JOB_DELETE && job->error == 0; /* a full store can delete, too */
     return !is_other && !is_cache && !is_deleted;
 }
@@ -317,7 +318,7 @@ static int read_request(const struct bus_message *message, struct job *job)
         job->only_reads = store.only_read;
         return error;
     }
-    if (job->kind == JOB_LIST) {
+    if (job->kind == JOB_LIST || job->kind == JOB_UNCACHE) {
         error = tier_list_view_read(message->meta, &list);
         name = list.prefix;
         job->cleans = list.clean;

@@ -8,6 +8,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/store/fs.h"
 #include "common/wire/fields.h"
 #include "common/wire/tier.view.h"
@@ -44,6 +45,7 @@ struct transfers {
     pthread_cond_t wake;
     pthread_cond_t ended; /* a thread has ended */
     size_t running;       /* threads that have not ended */
+    bool is_uncaching;    /* a thread runs a JOB_UNCACHE */
     struct list waiting;
     struct list finished;
     char *address;
@@ -233,6 +235,18 @@ static int run_get(struct worker *self, struct job *job)
     return error;
 }
 
+/* A cache that cannot list its keys may still serve reads. So a failure is no cache_problem.
+ * @thread worker */
+static void run_uncache(struct worker *self, struct job *job)
+{
+    if (!store_prefix_is_valid(job->name)) {
+        job->error = ERR_BAD_REQUEST;
+    } else if (self->cache != NULL && cache_drop(self->cache, job->name, job->due_ms) != 0) {
+        fail(job, STR_FORMAT(sizeof(job->problem), "the cache cannot drop objects: %s",
+                             cache_problem(self->cache)));
+    }
+}
+
 /* @thread worker */
 static void run_job(struct worker *self, struct job *job)
 {
@@ -255,6 +269,9 @@ static void run_job(struct worker *self, struct job *job)
     case JOB_DELETE:
         job->error = store_delete(store, job->name);
         break;
+    case JOB_UNCACHE:
+        run_uncache(self, job);
+        return;
     case JOB_CHECK:
         break; /* run_check does it */
     }
@@ -263,17 +280,31 @@ static void run_job(struct worker *self, struct job *job)
     }
 }
 
+/* Take the oldest job that may begin, or return NULL. A JOB_UNCACHE may take long, so only one
+ * thread runs such jobs. Call it with the mutex. @thread worker */
+static struct job *take_job(struct transfers *self)
+{
+    LIST_EACH (struct job, job, &self->waiting, node) {
+        if (job->kind != JOB_UNCACHE || !self->is_uncaching) {
+            self->is_uncaching = self->is_uncaching || job->kind == JOB_UNCACHE;
+            list_remove(&job->node);
+            return job;
+        }
+    }
+    return NULL;
+}
+
 static void *worker_run(void *ud)
 {
     struct worker *self = ud;
     struct transfers *transfers = self->transfers;
     lock(transfers);
     while (!atomic_load(&transfers->is_stopping)) {
-        if (list_is_empty(&transfers->waiting)) {
+        struct job *job = take_job(transfers);
+        if (job == NULL) {
             (void) pthread_cond_wait(&transfers->wake, &transfers->mutex);
             continue;
         }
-        struct job *job = LIST_ENTRY(list_pop_front(&transfers->waiting), struct job, node);
         self->job = job;
         unlock(transfers);
         if (job->kind == JOB_CHECK) {
@@ -285,6 +316,7 @@ static void *worker_run(void *ud)
             run_job(self, job);
         }
         lock(transfers);
+        transfers->is_uncaching = transfers->is_uncaching && job->kind != JOB_UNCACHE;
         if (self->job == NULL) { /* the loop did not wait for it */
             job_free(&job);
             continue;

@@ -24,12 +24,12 @@ struct job;
 typedef void job_done_fn(void *ud, struct job *job);
 
 enum cache_use { CACHE_UNUSED, CACHE_HIT, CACHE_MISS, CACHE_TESTED };
-enum job_kind { JOB_PUT, JOB_GET, JOB_LIST, JOB_DELETE, JOB_CHECK };
+enum job_kind { JOB_PUT, JOB_GET, JOB_LIST, JOB_DELETE, JOB_CHECK, JOB_UNCACHE };
 
 struct job {
     struct list node;
     enum job_kind kind;
-    char name[STORE_NAME_SIZE];  /* of a list: the prefix */
+    char name[STORE_NAME_SIZE];  /* of a list or a JOB_UNCACHE: the prefix */
     char after[STORE_NAME_SIZE]; /* only for a list */
     size_t limit;
     bool cleans; /* the same */

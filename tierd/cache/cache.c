@@ -17,10 +17,13 @@
 
 enum {
     KEY_TEXT_MAX = 250, /* the longest key of Memcached */
+    LINE_BYTES_MAX = 16 << 10,
     CODE_BYTES = 32,
     HEAD_BYTES = CODE_BYTES + 8,
     PIECE_BYTES = CACHE_VALUE_MAX - HEAD_BYTES,
 };
+
+#define KEY_START "railgun:"
 
 struct cache {
     const struct cache_kind *kind;
@@ -37,6 +40,31 @@ int cache_refused(struct span text, struct buf *problem)
 {
     buf_printf(problem, "it refuses: %s", STR_ESCAPE(200, text));
     return ERR_DENIED;
+}
+
+int cache_next_line(struct cache_lines *self, struct span *ret_line)
+{
+    for (;;) {
+        struct span rest = span_after(buf_span(&self->in), self->at);
+        size_t size = span_find(rest, '\n');
+        if (size < rest.size) {
+            self->at += size + 1;
+            *ret_line = span_make(rest.data, size - (size != 0 && rest.data[size - 1] == '\r'));
+            return 0;
+        }
+        if (rest.size >= LINE_BYTES_MAX) {
+            return ERR_DENIED;
+        }
+        if (rest.size != 0) {
+            memmove(self->in.data, rest.data, rest.size);
+        }
+        self->in.size = rest.size;
+        self->at = 0;
+        int error = link_receive(self->link, LINE_BYTES_MAX, &self->in);
+        if (error != 0) {
+            return error;
+        }
+    }
 }
 
 /* --- the address --- */
@@ -156,8 +184,20 @@ const char *cache_problem(struct cache *self)
 
 /* --- one value --- */
 
-/* Put self->value, or get it. */
-static int try_call(struct cache *self, const char *key, bool puts, uint64_t deadline_ms)
+enum action { ACTION_PUT, ACTION_GET, ACTION_DROP };
+
+/* Put self->value, get it, or drop the keys that begin with `key`. */
+static int act(struct cache *self, const char *key, enum action action)
+{
+    if (action == ACTION_DROP) {
+        return self->kind->drop(self->link, key, &self->problem);
+    }
+    return action == ACTION_PUT
+               ? self->kind->put(self->link, key, buf_span(&self->value), &self->problem)
+               : self->kind->get(self->link, key, &self->value, &self->problem);
+}
+
+static int try_call(struct cache *self, const char *key, enum action action, uint64_t deadline_ms)
 {
     int error = 0;
     buf_reset(&self->problem);
@@ -169,8 +209,7 @@ static int try_call(struct cache *self, const char *key, bool puts, uint64_t dea
     }
     if (error == 0) {
         link_set_deadline(self->link, deadline_ms);
-        error = puts ? self->kind->put(self->link, key, buf_span(&self->value), &self->problem)
-                     : self->kind->get(self->link, key, &self->value, &self->problem);
+        error = act(self, key, action);
     }
     if (error != 0 && error != ERR_NOT_FOUND) {
         link_close(&self->link);
@@ -178,12 +217,12 @@ static int try_call(struct cache *self, const char *key, bool puts, uint64_t dea
     return error;
 }
 
-static int call(struct cache *self, const char *key, bool puts, uint64_t deadline_ms)
+static int call(struct cache *self, const char *key, enum action action, uint64_t deadline_ms)
 {
     bool was_open = self->link != NULL;
-    int error = try_call(self, key, puts, deadline_ms);
+    int error = try_call(self, key, action, deadline_ms);
     if (error == ERR_CLOSED && was_open) { /* servers close connections that nobody uses */
-        error = try_call(self, key, puts, deadline_ms);
+        error = try_call(self, key, action, deadline_ms);
     }
     if (error == 0 || error == ERR_NOT_FOUND) {
         return error;
@@ -211,7 +250,7 @@ static void make_code(const struct cache *self, const char *key, uint8_t out[COD
 static bool make_key(const char *name, uint64_t position, uint64_t size, char out[KEY_TEXT_MAX + 1])
 {
     int length =
-        snprintf(out, KEY_TEXT_MAX + 1, "railgun:%s:%" PRIu64 ":%" PRIu64, name, position, size);
+        snprintf(out, KEY_TEXT_MAX + 1, KEY_START "%s:%" PRIu64 ":%" PRIu64, name, position, size);
     return length <= KEY_TEXT_MAX;
 }
 
@@ -241,7 +280,7 @@ int cache_put(struct cache *self, const struct cache_part *part, struct span con
         buf_set(&self->value, span_make(head, sizeof(head)));
         buf_append(&self->value, span_make(content.data + done, rest < wanted ? rest : wanted));
         make_code(self, key, self->value.data);
-        error = call(self, key, true, deadline_ms);
+        error = call(self, key, ACTION_PUT, deadline_ms);
     }
     return error;
 }
@@ -251,7 +290,7 @@ static int get_piece(struct cache *self, const char *key, uint64_t wanted, uint6
 {
     uint8_t code[CODE_BYTES];
     buf_reset(&self->value);
-    int error = call(self, key, false, deadline_ms);
+    int error = call(self, key, ACTION_GET, deadline_ms);
     if (error != 0) {
         return error;
     }
@@ -288,6 +327,15 @@ int cache_get(struct cache *self, const struct cache_part *part, struct buf *out
     }
     out->size = error != 0 ? before : out->size;
     return error;
+}
+
+int cache_drop(struct cache *self, const char *prefix, uint64_t deadline_ms)
+{
+    char start[KEY_TEXT_MAX + 1];
+    if (snprintf(start, sizeof(start), KEY_START "%s", prefix) > KEY_TEXT_MAX) {
+        return 0; /* parts with such long names are never put */
+    }
+    return call(self, start, ACTION_DROP, deadline_ms);
 }
 
 int cache_check(struct cache *self)

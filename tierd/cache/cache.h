@@ -2,7 +2,7 @@
  * so that only one of the nodes asks the store for them. It is not trusted: each value has a code
  * that only this cluster can make, so what the server returns is either right or not used.
  *
- * A cache belongs to one thread. No call takes longer than LINK_MS_MAX. */
+ * A cache belongs to one thread. Only cache_drop takes longer than LINK_MS_MAX. */
 #ifndef TIERD_CACHE_CACHE_H
 #define TIERD_CACHE_CACHE_H
 
@@ -39,6 +39,10 @@ int cache_put(struct cache *self, const struct cache_part *part, struct span con
  * ERR_CORRUPT: what was there is wrong, so put it again. After an error `out` is unchanged. */
 int cache_get(struct cache *self, const struct cache_part *part, struct buf *out,
               uint64_t *ret_object_size);
+/* Drop the parts of all objects whose names begin with `prefix`, which has no characters but those
+ * of names. This goes through all keys of the server, and gives up at the deadline, in the time of
+ * the monotonic clock. Returns 0 or ERR_TIER_UNAVAILABLE. */
+int cache_drop(struct cache *self, const char *prefix, uint64_t deadline_ms);
 /* Put something and get it. */
 int cache_check(struct cache *self);
 const char *cache_problem(struct cache *self);

@@ -1,9 +1,13 @@
-/* memcached: the two commands of Memcached that we need, in its text protocol. libmemcached is not
+/* memcached: the few commands of Memcached that we need, in its text protocol. libmemcached is not
  * used: it cannot limit the time for a whole answer, and brings SASL and the C++ library along. */
 
+#include <curl/curl.h>
+#include <poll.h>
+
+#include "common/base/invariant.h"
 #include "tierd/cache/private.h"
 
-enum { LINE_MAX_BYTES = 1000 };
+enum { LINE_MAX_BYTES = 1000, KEYS_BYTES_MAX = 16 << 20, BUSY_PAUSE_MS = 100 };
 
 static const char LINE_END[] = "\r\n";
 static const char VALUE_END[] = "\r\nEND\r\n";
@@ -89,5 +93,83 @@ static int memcached_get(struct link *link, const char *key, struct buf *out, st
     return error;
 }
 
+/* --- dropping keys --- */
+
+/* Send a command, and read the first line of its answer. */
+static int ask(struct cache_lines *lines, struct span command, struct span *ret_line)
+{
+    int error = link_send(lines->link, command);
+    return error != 0 ? error : cache_next_line(lines, ret_line);
+}
+
+/* Append the key as a line if it has the prefix. `encoded` is the key as a part of a URI. */
+static void keep_key(struct span encoded, const char *prefix, struct buf *keys)
+{
+    int size = 0;
+    if (encoded.size == 0) {
+        return;
+    }
+    char *key = curl_easy_unescape(NULL, (const char *) encoded.data, (int) encoded.size, &size);
+    INVARIANT(key != NULL); /* fails only without memory */
+    if (span_begins_with(span_of(key), span_of(prefix)) && strcspn(key, " \r\n") == (size_t) size) {
+        buf_printf(keys, "%s\n", key);
+    }
+    curl_free(key);
+}
+
+/* List the keys with the prefix, until they take KEYS_BYTES_MAX. The server walks its hash table:
+ * a walk of its LRU lists would miss items that move meanwhile. */
+static int list_keys(struct cache_lines *lines, const char *prefix, struct buf *keys,
+                     struct buf *problem)
+{
+    const struct span command = span_of("lru_crawler metadump hash\r\n");
+    struct span line;
+    int error = ask(lines, command, &line);
+    while (error == 0 && span_begins_with(line, span_of("BUSY"))) { /* one walk at a time */
+        (void) poll(NULL, 0, BUSY_PAUSE_MS);
+        error = ask(lines, command, &line);
+    }
+    for (; error == 0 && !span_is(line, "END"); error = cache_next_line(lines, &line)) {
+        if (span_is(line, "OK")) { /* only some versions begin with this line */
+            continue;
+        }
+        if (!span_begins_with(line, span_of("key="))) {
+            return cache_refused(line, problem);
+        }
+        if (keys->size < KEYS_BYTES_MAX) {
+            keep_key(span_after(str_take(&line, ' '), strlen("key=")), prefix, keys);
+        }
+    }
+    return error;
+}
+
+static int delete_key(struct cache_lines *lines, struct span key, struct buf *problem)
+{
+    LOCAL_BUF(command);
+    struct span line;
+    buf_printf(&command, "delete %.*s\r\n", (int) key.size, (const char *) key.data);
+    int error = ask(lines, buf_span(&command), &line);
+    if (error == 0 && !span_is(line, "DELETED") && !span_is(line, "NOT_FOUND")) {
+        error = cache_refused(line, problem);
+    }
+    return error;
+}
+
+static int memcached_drop(struct link *link, const char *prefix, struct buf *problem)
+{
+    struct cache_lines lines = {.link = link};
+    LOCAL_BUF(keys);
+    int error = 0;
+    do {
+        buf_reset(&keys);
+        error = list_keys(&lines, prefix, &keys, problem);
+        for (struct span rest = buf_span(&keys); error == 0 && rest.size != 0;) {
+            error = delete_key(&lines, str_take(&rest, '\n'), problem);
+        }
+    } while (error == 0 && keys.size >= KEYS_BYTES_MAX);
+    buf_release(&lines.in);
+    return error;
+}
+
 const struct cache_kind cache_memcached = {
-    .login = memcached_login, .put = memcached_put, .get = memcached_get};
+    .login = memcached_login, .put = memcached_put, .get = memcached_get, .drop = memcached_drop};

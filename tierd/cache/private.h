@@ -24,10 +24,21 @@ struct cache_kind {
     int (*put)(struct link *link, const char *key, struct span value, struct buf *problem);
     /* Append the value to `out`, or return ERR_NOT_FOUND. */
     int (*get)(struct link *link, const char *key, struct buf *out, struct buf *problem);
+    /* Delete all keys that begin with `prefix`. */
+    int (*drop)(struct link *link, const char *prefix, struct buf *problem);
 };
 
 extern const struct cache_kind cache_redis;
 extern const struct cache_kind cache_memcached;
+
+/* Reads a long answer line by line. The caller releases `in`. */
+struct cache_lines {
+    struct link *link;
+    struct buf in;
+    size_t at; /* where the next line begins */
+};
+/* *ret_line is without its "\n" or "\r\n", and valid until the next call. */
+int cache_next_line(struct cache_lines *self, struct span *ret_line);
 
 /* Write what the server has said. Returns ERR_DENIED. */
 int cache_refused(struct span text, struct buf *problem);

@@ -5,7 +5,7 @@
 #include "common/base/invariant.h"
 #include "tierd/cache/private.h"
 
-enum { ARGUMENTS_MAX = 5, REPLY_MAX = CACHE_VALUE_MAX + 1000 };
+enum { ARGUMENTS_MAX = 6, REPLY_MAX = CACHE_VALUE_MAX + 1000, KEYS_BYTES_MAX = 16 << 20 };
 
 static int send_command(struct link *link, const struct span *arguments, int count)
 {
@@ -24,8 +24,8 @@ static int send_command(struct link *link, const struct span *arguments, int cou
     return error;
 }
 
-/* Read one reply. No command that we send has a list of values as its answer, which hiredis would
- * reserve memory for. */
+/* Read one reply. A list is refused, because hiredis would reserve memory for as many values as
+ * the server announces. */
 static int read_reply(struct link *link, redisReply **ret_reply, struct buf *problem)
 {
     redisReader *reader = redisReaderCreate();
@@ -105,4 +105,84 @@ static int redis_get(struct link *link, const char *key, struct buf *out, struct
     return call(link, command, 2, out, problem);
 }
 
-const struct cache_kind cache_redis = {.login = redis_login, .put = redis_put, .get = redis_get};
+/* --- dropping keys; the answers are read without hiredis: see read_reply --- */
+
+/* Read a line that consists of this type's character and a number. */
+static int read_number(struct cache_lines *lines, char type, uint64_t *ret_number,
+                       struct buf *problem)
+{
+    struct span line;
+    int error = cache_next_line(lines, &line);
+    if (error != 0) {
+        return error;
+    }
+    bool is_right = line.size > 1 && line.data[0] == (uint8_t) type &&
+                    str_to_u64(span_after(line, 1), ret_number) == 0;
+    return is_right ? 0 : cache_refused(line, problem);
+}
+
+/* Append a string of one line. */
+static int read_string(struct cache_lines *lines, struct buf *out, struct buf *problem)
+{
+    struct span line;
+    uint64_t size = 0;
+    int error = 0;
+    if ((error = read_number(lines, '$', &size, problem)) != 0 ||
+        (error = cache_next_line(lines, &line)) != 0) {
+        return error;
+    }
+    buf_append(out, line);
+    return line.size == size && out->size <= KEYS_BYTES_MAX ? 0 : ERR_DENIED;
+}
+
+/* Take one step of a SCAN. Replaces the cursor, and appends a line for each key. */
+static int scan(struct cache_lines *lines, const char *prefix, struct buf *cursor, struct buf *keys,
+                struct buf *problem)
+{
+    LOCAL_BUF(pattern);
+    buf_printf(&pattern, "%s*", prefix);
+    const struct span command[] = {span_of("SCAN"),    buf_span(cursor), span_of("MATCH"),
+                                   buf_span(&pattern), span_of("COUNT"), span_of("1000")};
+    uint64_t count = 0;
+    int error = send_command(lines->link, command, 6);
+    buf_reset(cursor);
+    if (error != 0 || (error = read_number(lines, '*', &count, problem)) != 0 ||
+        (error = read_string(lines, cursor, problem)) != 0) {
+        return error;
+    }
+    error = read_number(lines, '*', &count, problem);
+    for (uint64_t i = 0; error == 0 && i < count; i++) {
+        error = read_string(lines, keys, problem);
+        buf_append_byte(keys, '\n');
+    }
+    return error;
+}
+
+static int unlink_key(struct cache_lines *lines, struct span key, struct buf *problem)
+{
+    const struct span command[] = {span_of("UNLINK"), key};
+    uint64_t count = 0;
+    int error = send_command(lines->link, command, 2);
+    return error != 0 ? error : read_number(lines, ':', &count, problem);
+}
+
+static int redis_drop(struct link *link, const char *prefix, struct buf *problem)
+{
+    struct cache_lines lines = {.link = link};
+    LOCAL_BUF(cursor);
+    LOCAL_BUF(keys);
+    int error = 0;
+    buf_append_text(&cursor, "0");
+    do {
+        buf_reset(&keys);
+        error = scan(&lines, prefix, &cursor, &keys, problem);
+        for (struct span rest = buf_span(&keys); error == 0 && rest.size != 0;) {
+            error = unlink_key(&lines, str_take(&rest, '\n'), problem);
+        }
+    } while (error == 0 && !span_is(buf_span(&cursor), "0"));
+    buf_release(&lines.in);
+    return error;
+}
+
+const struct cache_kind cache_redis = {
+    .login = redis_login, .put = redis_put, .get = redis_get, .drop = redis_drop};

@@ -182,6 +182,7 @@ static int folder_remove(struct store *base, const char *name)
 /* Names are collected in steps, the smallest first, so that a folder with millions of files needs
  * little memory. */
 enum { STEP = STORE_LIST_MAX + 1, ENTRIES_MAX = 2 * STEP, DAY_S = 86400 };
+enum { UNFINISHED_S = 300 }; /* longer than any upload may take */
 
 #define UNFINISHED ".tmp" /* as fs_write_file names files that it writes */
 
@@ -243,17 +244,17 @@ static void entries_add(struct entries *self, const char *folder, const struct f
     }
 }
 
-/* Delete the file if an interrupted upload has left it. The folder `clock_fd` was changed a day
- * after the last write to the file, so nobody is writing it. Both times come from the file system:
- * the clocks of the nodes do not matter. Returns whether it was deleted. */
+/* Delete the file if an interrupted upload has left it. Nobody is writing a file whose last write
+ * was UNFINISHED_S ago. Touching the folder `clock_fd` gives the file system's time, so the clocks
+ * of the nodes do not matter. Returns whether the file was deleted. */
 static bool clean(int dir_fd, const char *name, int clock_fd)
 {
     struct stat folder;
     struct stat file;
     return strlen(name) > strlen(UNFINISHED) && str_ends_with(name, UNFINISHED) &&
-           fstat(clock_fd, &folder) == 0 &&
+           futimens(clock_fd, NULL) == 0 && fstat(clock_fd, &folder) == 0 &&
            fstatat(dir_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(file.st_mode) &&
-           file.st_mtime + DAY_S < folder.st_mtime && unlinkat(dir_fd, name, 0) == 0;
+           file.st_mtime + UNFINISHED_S < folder.st_mtime && unlinkat(dir_fd, name, 0) == 0;
 }
 
 /* Somebody may just be copying objects into it. */

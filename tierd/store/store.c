@@ -44,7 +44,7 @@ bool store_name_is_valid(const char *name)
     return false;
 }
 
-static bool prefix_is_valid(const char *prefix)
+bool store_prefix_is_valid(const char *prefix)
 {
     size_t size = strlen(prefix);
     return size == 0 ||
@@ -146,8 +146,9 @@ int store_delete(struct store *self, const char *name)
 
 int store_list(struct store *self, const struct store_query *query, bool *ret_more)
 {
-    bool is_valid = prefix_is_valid(query->prefix) && strlen(query->after) < STORE_NAME_SIZE &&
-                    query->limit != 0 && query->limit <= STORE_LIST_MAX;
+    bool is_valid = store_prefix_is_valid(query->prefix) &&
+                    strlen(query->after) < STORE_NAME_SIZE && query->limit != 0 &&
+                    query->limit <= STORE_LIST_MAX;
     int error = begin(self, is_valid, 0);
     *ret_more = false;
     return error != 0 ? error : self->kind->list(self, query, ret_more);

@@ -58,7 +58,7 @@ struct store_query {
     size_t limit;       /* at most STORE_LIST_MAX */
     store_visit_fn *visit;
     void *ud;
-    bool cleans; /* delete empty folders, and what interrupted uploads have left over a day ago */
+    bool cleans; /* delete empty folders, and what interrupted uploads left 5 minutes ago */
 };
 /* Visit names in order. *ret_more: there are more after the last one. After an error some names may
  * have been visited. An object that was just stored or deleted may be listed wrongly. */
@@ -67,5 +67,7 @@ int store_list(struct store *self, const struct store_query *query, bool *ret_mo
 /* A name has one to eight parts of up to 200 letters, digits and `.`, `_` or `-`, with `/` in
  * between. A part does not begin with `.` or end with `.tmp`. */
 bool store_name_is_valid(const char *name);
+/* Is it "", or a valid name followed by `/`? */
+bool store_prefix_is_valid(const char *prefix);
 
 #endif

@@ -245,6 +245,15 @@ TEST_WITH(pair, an_object_is_stored_read_listed_and_deleted)
                      ERR_BAD_REQUEST);
 }
 
+TEST_WITH(pair, without_a_cache_there_is_nothing_to_drop)
+{
+    const uint16_t type = RAILGUN__BUS_TYPE__BUS_TIER_UNCACHE;
+    ck_assert_int_eq(ask_name(pair, type, "s/1/", NULL), ERR_TIER_UNAVAILABLE); /* no settings */
+    use_folder(pair, pair->folder);
+    ck_assert_int_eq(ask_name(pair, type, "s/1/", NULL), 0);
+    ck_assert_int_eq(ask_name(pair, type, "s/*/", NULL), ERR_BAD_REQUEST);
+}
+
 TEST_WITH(pair, a_part_of_a_large_object_is_read)
 {
     struct buf meta CLOSED_BY(buf_release) = {0};

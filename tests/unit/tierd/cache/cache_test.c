@@ -2,6 +2,7 @@
  * data, costs only time. */
 #include "tierd/cache/cache.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -66,6 +67,28 @@ static int get_error(struct cache *cache, const struct cache_part *part)
     return error;
 }
 
+static int drop(struct cache *cache, const char *prefix)
+{
+    return cache_drop(cache, prefix, link_deadline_ms());
+}
+
+static void check_drop(struct cache *cache)
+{
+    enum { PARTS = 300 };
+    const struct cache_part kept = {"s/10/a", 0, 3};
+    put(cache, &kept, span_of("abc"));
+    for (uint64_t i = 0; i < PARTS; i++) {
+        put(cache, &(struct cache_part){"s/1/an-object-with-a-long-name", i, 3}, span_of("abc"));
+    }
+    ck_assert_msg(drop(cache, "s/1/") == 0, "%s", cache_problem(cache));
+    for (uint64_t i = 0; i < PARTS; i++) {
+        const struct cache_part part = {"s/1/an-object-with-a-long-name", i, 3};
+        ck_assert_int_eq(get_error(cache, &part), ERR_NOT_FOUND);
+    }
+    ck_assert_msg(drop(cache, "s/1/") == 0, "%s", cache_problem(cache));
+    expect(cache, &kept, span_of("abc"));
+}
+
 static void check_promises(struct cache *cache, const char *name)
 {
     struct buf content CLOSED_BY(buf_release) = {0};
@@ -82,6 +105,7 @@ static void check_promises(struct cache *cache, const char *name)
     expect(cache, &end, buf_span(&content));
     ck_assert_int_eq(get_error(cache, &other), ERR_NOT_FOUND);
     ck_assert_int_eq(cache_check(cache), 0);
+    check_drop(cache);
 }
 
 TEST_WITH(server, parts_come_back)
@@ -135,6 +159,28 @@ TEST_WITHIN(a_server_that_fails_or_lies_is_noticed_and_used_again, 120)
             server_fail(&server, "no");
             expect(cache, &part, buf_span(&content));
         }
+    }
+}
+
+TEST_WITH(server, a_drop_fails_unless_the_server_lists_all_keys)
+{
+    static const char *const kinds[] = {"secret", "cut", "large", "array", "map", "noise"};
+    for (size_t i = 0; i < 2; i++) {
+        struct cache *cache CLOSED_BY(cache_close) = open_kind(server, schemes[i]);
+        const struct cache_part part = {"s/1/a", 0, 3};
+        for (size_t j = 0; j < sizeof(kinds) / sizeof(kinds[0]); j++) {
+            put(cache, &part, span_of("abc"));
+            server_fail(server, kinds[j]);
+            is_patient = strcmp(kinds[j], "array") != 0; /* the list never ends */
+            ck_assert_msg(drop(cache, "s/1/") == ERR_TIER_UNAVAILABLE, "%s %s", schemes[i],
+                          kinds[j]);
+            ck_assert_str_ne(cache_problem(cache), "");
+            is_patient = true;
+            server_fail(server, "no");
+        }
+        server_fail(server, "busy");
+        ck_assert_int_eq(drop(cache, "s/1/"), 0);
+        ck_assert_int_eq(get_error(cache, &part), ERR_NOT_FOUND);
     }
 }
 
@@ -239,7 +285,7 @@ static void node_end(struct node *node)
 static void run(struct node *node, enum job_kind kind, uint64_t size, const char *content)
 {
     struct job *job = job_new(kind);
-    (void) snprintf(job->name, sizeof(job->name), "a");
+    (void) snprintf(job->name, sizeof(job->name), "%s", kind == JOB_UNCACHE ? "s/" : "s/a");
     job->size = size;
     if (content != NULL) {
         struct payload *payload = payload_copy(span_of(content));
@@ -278,4 +324,27 @@ TEST_WITH(server, the_store_is_asked_once_for_all_nodes)
     run(&second, JOB_GET, 4, NULL);
     ck_assert_str_eq(buf_text(&second.content), "0123");
     ck_assert_str_ne(second.problem, "");
+}
+
+TEST_WITH(server, slow_drops_leave_threads_for_other_jobs)
+{
+    struct node node CLOSED_BY(node_end);
+    struct cache_settings settings;
+    server_settings(server, "redis", &settings);
+    node_begin(&node);
+    transfers_set_store(node.transfers, STR_FORMAT(600, "dir:%s", test_folder()), NULL, &settings);
+    run(&node, JOB_PUT, 0, "0123456789");
+    run(&node, JOB_GET, 4, NULL);
+    run(&node, JOB_UNCACHE, 0, NULL);
+    run(&node, JOB_GET, 4, NULL);
+    ck_assert_int_eq(node.use, CACHE_MISS);
+
+    server_fail(server, "stuck");
+    for (unsigned i = 0; i < TRANSFERS_THREADS; i++) {
+        transfers_add(node.transfers, job_new(JOB_UNCACHE));
+    }
+    run(&node, JOB_GET, 4, NULL);
+    ck_assert_int_eq(node.use, CACHE_HIT);
+    ck_assert_uint_eq(transfers_count(node.transfers), TRANSFERS_THREADS);
+    ck_assert_int_eq(kill(server->pid, SIGKILL), 0); /* ends the drops */
 }

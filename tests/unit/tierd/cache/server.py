@@ -12,11 +12,15 @@ It prints its port. The line `fail KIND` on a connection says how it fails from 
   map     the same with a hundred million pairs
   noise   it answers with random bytes
   full    it refuses to keep anything
+  secret  it refuses to list its keys
+  busy    it refuses the next listing, as another is under way (Memcached)
+  stuck   it never answers a listing
 """
 import random
 import socket
 import threading
 import time
+import urllib.parse
 
 values: dict[bytes, bytes] = {}
 last = [b""]
@@ -36,6 +40,23 @@ def keep(key: bytes, value: bytes) -> None:
     last[0] = value
 
 
+def scan(cursor: int, pattern: bytes) -> bytes:
+    """Each step looks at a third of the keys."""
+    keys = [key for key in list(values) if sum(key) % 3 == cursor and key.startswith(pattern[:-1])]
+    head = b"*2\r\n$1\r\n%d\r\n*%d\r\n" % ((cursor + 1) % 3, len(keys))
+    return head + b"".join(b"$%d\r\n%s\r\n" % (len(key), key) for key in keys)
+
+
+def dump() -> bytes:
+    if failure[0] == "busy":
+        failure[0] = "no"
+        return b"BUSY currently processing crawler request\r\n"
+    if failure[0] == "secret":
+        return b"ERROR metadump not allowed\r\n"
+    keys = [urllib.parse.quote(key, safe="").encode() for key in list(values)]
+    return b"".join(b"key=%s exp=-1 la=1 cas=2 fetch=no\n" % key for key in keys) + b"END\r\n"
+
+
 def redis(words: list[bytes], session: dict[str, bytes]) -> bytes:
     name = words[0]
     if name == b"AUTH":
@@ -47,6 +68,10 @@ def redis(words: list[bytes], session: dict[str, bytes]) -> bytes:
     elif name == b"GET":
         value = find(words[1])
         return b"$-1\r\n" if value is None else b"$%d\r\n%s\r\n" % (len(value), value)
+    elif name == b"SCAN":
+        return b"-NOPERM\r\n" if failure[0] == "secret" else scan(int(words[1]), words[3])
+    elif name == b"UNLINK":
+        return b":%d\r\n" % (values.pop(words[1], None) is not None)
     elif name == b"SET":
         if failure[0] == "full":
             return b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
@@ -60,6 +85,10 @@ def memcached(words: list[bytes], value: bytes) -> bytes:
             return b"SERVER_ERROR out of memory storing object\r\n"
         keep(words[1], value)
         return b"STORED\r\n"
+    if words[0] == b"lru_crawler":
+        return dump()
+    if words[0] == b"delete":
+        return b"NOT_FOUND\r\n" if values.pop(words[1], None) is None else b"DELETED\r\n"
     found = find(words[1])
     if found is None:
         return b"END\r\n"
@@ -97,7 +126,8 @@ def serve(connection: socket.socket) -> None:
         else:
             size = int(words[4]) + 2 if words[0] == b"set" else 0
             answer = memcached(words, stream.read(size)[:-2])
-        if failure[0] == "hang":
+        lists = words[0] in (b"SCAN", b"lru_crawler")
+        if failure[0] == "hang" or (failure[0] == "stuck" and lists):
             continue
         if failure[0] == "drip":
             for at in range(len(answer)):

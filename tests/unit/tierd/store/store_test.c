@@ -185,10 +185,10 @@ TEST(a_folder_with_more_files_than_one_list_is_listed_in_order)
     ck_assert_uint_eq(count, FILES);
 }
 
-/* The time of the file's last write, in days before now. */
-static void age(const char *name, unsigned days)
+/* The time of the file's last write, in minutes before now. */
+static void age(const char *name, unsigned minutes)
 {
-    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = time(NULL) - 86400L * days}};
+    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = time(NULL) - 60L * minutes}};
     int fd = open(name, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     ck_assert_int_ge(fd, 0);
     ck_assert_int_eq(futimens(fd, times), 0);
@@ -205,9 +205,11 @@ TEST(only_old_files_of_interrupted_uploads_are_deleted)
     bool has_more = false;
     put(store, ONE, "x");
     ck_assert_int_eq(chdir(folder), 0);
-    age("s/01/old.tmp", 2);
-    age("s/01/new.tmp", 0);
-    age(ONE, 2);
+    age("s/01/old.tmp", 6);
+    age("s/01/new.tmp", 3);
+    age(ONE, 6);
+    const struct timespec long_ago[2] = {0}; /* the folder has not changed since */
+    ck_assert_int_eq(utimensat(AT_FDCWD, "s/01", long_ago, 0), 0);
     ck_assert_int_eq(store_list(store, &query, &has_more), 0);
     ck_assert_int_eq(access("s/01/old.tmp", F_OK), 0);
     query.cleans = true;
@@ -234,8 +236,8 @@ TEST(folders_without_objects_are_removed)
     ck_assert_int_ne(access("s/01", F_OK), 0);
 
     ck_assert(mkdir(OLD "0", 0700) == 0 && mkdir(OLD "1", 0700) == 0 && mkdir(OLD "2", 0700) == 0);
-    age(OLD "1/old.tmp", 2);
-    age(OLD "2/new.tmp", 0);
+    age(OLD "1/old.tmp", 6);
+    age(OLD "2/new.tmp", 3);
     const struct timespec long_ago[2] = {0};
     for (char name[] = OLD "0"; name[sizeof(OLD) - 1] <= '2'; name[sizeof(OLD) - 1]++) {
         ck_assert_int_eq(utimensat(AT_FDCWD, name, long_ago, 0), 0);
