@@ -174,7 +174,8 @@ static enum job job_of(const struct source_list *self, const struct round *round
     }
     if (entry_is_promoted(self, item) && !entry->is_replaced) {
         bool has_news = entry->source.end > max_u64(info.fork, info.source_end);
-        return leads && info.has_fork && has_news ? JOB_WATCH : JOB_NONE;
+        enum job job = has_news ? JOB_WATCH : info.erasure != 0 ? JOB_CONFIRM : JOB_NONE;
+        return leads && info.has_fork ? job : JOB_NONE;
     }
     if (!round->own.has_name || entry->source.name == NULL ||
         (entry->is_replaced && !entry->is_chosen) ||

@@ -119,6 +119,9 @@ static int do_job(struct copy *self)
         return job == JOB_FILL ? fill_turn(self)
                                : error_note(ERR_NO_QUORUM, "the stream has no leader");
     }
+    if (job == JOB_CONFIRM) {
+        return erasure_confirm_promoted(self);
+    }
     if (job == JOB_WATCH && (self->sight.is_unlisted || self->sight.is_replaced)) {
         /* A split ends with the source's stream. */
         return copy_tell(self, (struct copy_view){WITH(source_end, 0), WITH(warning, span_of(""))});

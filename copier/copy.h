@@ -38,8 +38,9 @@ enum job {
     JOB_ADOPT,  /* it also exists here, but is no copy of this mirror */
     JOB_WAIT,   /* the same, and it has no leader here, so its past is not known */
     JOB_FILL,
-    JOB_WATCH, /* it was promoted */
-    JOB_PLAN,  /* only in a dry run */
+    JOB_WATCH,   /* it was promoted */
+    JOB_CONFIRM, /* the same, and its source still waits for an erasure of this site */
+    JOB_PLAN,    /* only in a dry run */
 };
 
 /* What the last two lists, at home and then at the source, have said of a stream. */

@@ -39,10 +39,34 @@ void erasure_poll(struct copy *self)
     }
 }
 
-uint64_t erasure_confirm(struct copy *self)
+struct copier_view erasure_name_copier(struct copy *self)
 {
     self->attempt.erasure.confirmed = is_running(self) ? 0 : self->info.source_erasure;
-    return self->attempt.erasure.confirmed;
+    return (struct copier_view){.id = hash_bytes(uuid_span(&self->sight.id), 0),
+                                .end = self->next,
+                                .erased = self->attempt.erasure.confirmed};
+}
+
+int erasure_confirm_promoted(struct copy *self)
+{
+    int result = self->info.has_fork ? 0 : copy_tell(self, (struct copy_view){0});
+    erasure_poll(self);
+    if (result != 0 || is_running(self) || self->info.erasure == 0) {
+        return result;
+    }
+    result = attempt_begin(self);
+    if (result == 0) {
+        struct source_state state = {.head_only = true, .copier = erasure_name_copier(self)};
+        state.copier.end = self->info.fork;
+        result = self->mirror->type->state(self->attempt.reader, 0, &state, &self->why);
+        source_state_release(&state);
+    }
+    attempt_end(self);
+    if (result != 0 && result != ERR_NOT_FOUND && result != ERR_STREAM_DELETED) {
+        return result;
+    }
+    buf_reset(&self->why);
+    return copy_tell(self, (struct copy_view){WITH(erasure, 0)});
 }
 
 static bool is_new(const struct copy *self)

@@ -8,7 +8,7 @@
 
 #include <stdatomic.h>
 
-#include "common/base/buf.h"
+#include "common/wire/client.view.h"
 
 struct copy;
 
@@ -28,8 +28,11 @@ struct erasure {
 
 /* Call it before each turn. When this site has finished its erasure, a state becomes due. */
 void erasure_poll(struct copy *self);
-/* Returns the number for Copier.erased, and notes that the source gets it. */
-uint64_t erasure_confirm(struct copy *self);
+/* Returns ReadState.copier, and notes which erasure that confirms. */
+struct copier_view erasure_name_copier(struct copy *self);
+/* JOB_CONFIRM: a promoted copy reads no states, so it confirms its last erasure with a request of
+ * its own. Then it forgets that erasure. */
+int erasure_confirm_promoted(struct copy *self);
 /* Call it when attempt.state is stored, and the copy has lost all records below `removed_below`
  * that the state lacks. Begins the copy's erasure if that includes all erased records. */
 int erasure_begin(struct copy *self, uint64_t removed_below);

@@ -7,9 +7,7 @@ void known_ask(struct copy *self)
 {
     struct attempt *attempt = &self->attempt;
     attempt->state.known = attempt->known;
-    attempt->state.copier = (struct copier_view){.id = hash_bytes(uuid_span(&self->sight.id), 0),
-                                                 .end = self->next,
-                                                 .erased = erasure_confirm(self)};
+    attempt->state.copier = erasure_name_copier(self);
     if (attempt->has_sample) { /* it is compared with the whole set */
         attempt->state.known.removed = 0;
     }

@@ -158,7 +158,7 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
         (ask->has_source_end ? ask->source_end : info.source_end) <= stream->next_proposed) {
         info.complete_us = ask->complete_us;
     }
-    if (ask->erasure != 0) {
+    if (ask->has_erasure) {
         info.source_erasure = ask->source_erasure;
         info.erasure = ask->erasure;
     }
