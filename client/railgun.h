@@ -1227,16 +1227,13 @@ void rg_locked_free(struct rg_locked *locked);
 /* The message IDs that a stream with deduplication remembers. */
 struct rg_dedup_info {
     uint64_t ids;
-    uint64_t hot;  /* IDs that are in memory */
-    uint64_t cold; /* IDs that are in the server's database */
+    uint64_t hot, cold; /* IDs that are in memory, and in the server's database */
     uint64_t memory_bytes;
     uint64_t oldest_us; /* 0: none */
     uint64_t shrunk;    /* IDs that were forgotten early since the server started */
-    /* rg_dedup_find: */
-    bool found;
+    bool found;         /* rg_dedup_find sets this and the next two */
     uint64_t offset, ts_us;
-    /* rg_dedup_forget: number of IDs that were known */
-    uint64_t forgotten;
+    uint64_t forgotten; /* rg_dedup_forget: number of IDs that were known */
 };
 int rg_dedup_describe(struct rg_client *client, const char *stream, struct rg_dedup_info *ret_info);
 /* Look for one ID. Returns RG_OK in any case; ret_info->found says whether it is known. */
@@ -1263,16 +1260,19 @@ int rg_stream_purge(struct rg_client *client, const char *stream, const struct r
 /* `flags`: RG_ALL_PARTITIONS. */
 int rg_stream_purge_with(struct rg_client *client, const char *stream, const struct rg_purge *what,
                          unsigned flags, struct rg_purged *ret_purged);
-/* Remove the offsets first..last, the records of a key, or those whose keys match a filter. Their
- * bytes are not erased. *ret_removed (may be NULL) is also set after an error. */
+/* Remove the offsets first..last, the records of a key, or those whose keys match a filter.
+ * *ret_removed (may be NULL) is also set after an error. rg_stream_erase also removes their timers,
+ * and destroys their bytes; `wait` ends when they are gone, or with RG_ERR_TIMEOUT if overdue. */
 struct rg_remove {
     uint64_t first, last; /* last 0: only `first` */
     struct rg_bytes key;
     const char *filter;
-    uint64_t before, keep; /* with a key or filter: as in rg_purge */
+    uint64_t before, keep; /* only to remove by key or filter: as in rg_purge */
 };
 int rg_stream_remove(struct rg_client *client, const char *stream, const struct rg_remove *what,
                      uint64_t *ret_removed);
+int rg_stream_erase(struct rg_client *client, const char *stream, const struct rg_remove *what,
+                    bool wait, uint64_t *ret_removed);
 
 struct rg_exchange_spec { /* a zeroed field keeps the stored value */
     uint64_t version;     /* 0 means 1 */

@@ -91,9 +91,9 @@ enum { HOUR_MS = 3600 * 1000 };
 
 /* The routes of HTTP on the client port. */
 static const struct web_part *const web_parts[] = {
-    &api_streams,  &api_publish, &api_read,   &api_queue,    &api_topics,
-    &api_socket,   &api_tickets, &api_health, &operate_part, &page_part,
-    &history_part, &api_keys,    &api_remove, &api_timers,   NULL,
+    &api_streams, &api_publish, &api_read,     &api_queue, &api_topics,   &api_socket,
+    &api_tickets, &api_health,  &operate_part, &page_part, &history_part, &api_keys,
+    &api_remove,  &api_timers,  &api_erasures, NULL,
 };
 
 static void *kafka_start(struct frontd *frontd, struct owner *owner)

@@ -118,6 +118,13 @@ groups:
         annotations:
           summary: "Timers do not fire in time: see adminctl cluster status"
 
+      - alert: RailgunErasureOverdue
+        expr: max without (instance) (railgun_erasure_overdue) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Erased records are still on a disk: see adminctl erasure status"
+
       - alert: RailgunPublishersBlocked
         expr: max without (instance) (railgun_health_reason{reason="publishers_blocked"}) > 0
         for: 2m

@@ -390,6 +390,16 @@ static bool is_table(const struct lost_stream *stream)
     return backup_timers_of(&stream->backup).size != 0;
 }
 
+/* The store may lack the removal, and only the user knows its keys. */
+static void note_open_erasure(const struct restore_all *self, const struct lost_stream *stream)
+{
+    const struct lost_copy *copy = self->live.copies[0];
+    if (copy != NULL && stream->entry->stream->erasure > copy->mode.erasures.done) {
+        ctl_note("an erasure of '%s' was not finished: repeat it with `adminctl stream erase`",
+                 stream->path);
+    }
+}
+
 /* Groups come after all streams, because they may name dead-letter streams. */
 static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, size_t end)
 {
@@ -430,6 +440,7 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
                 rebuild_group(ctl, backup->name, backup, &backup->groups[j], &backup->stream_id);
         }
         if (result == 0 && all[i].entry != NULL) {
+            note_open_erasure(self, &all[i]);
             result = lost_access_locks(ctl, all[i].entry);
         }
     }

@@ -206,10 +206,12 @@ int lost_settings(struct ctl *ctl, const struct cluster_settings *settings)
     wanted.has_balance = settings->is_balance_off;
     wanted.copy_rate = cluster_copy_rate(settings);
     wanted.has_copy_rate = wanted.copy_rate != CLUSTER_COPY_RATE;
+    wanted.erase_within_ms = cluster_erase_within_ms(settings);
+    wanted.has_erase_within_ms = wanted.erase_within_ms != CLUSTER_ERASE_WITHIN_MS;
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__SET),
                                 .settings = &wanted};
     return wanted.has_repair_after_ms || wanted.has_leaves || wanted.has_balance ||
-                   wanted.has_copy_rate
+                   wanted.has_copy_rate || wanted.has_erase_within_ms
                ? ASK(ctl, &request, "restore the settings of the cluster", NULL)
                : 0;
 }

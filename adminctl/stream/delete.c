@@ -4,7 +4,6 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/uuid.h"
-#include "common/chunk/relatives.h"
 #include "common/show/info.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -14,9 +13,7 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/preview.h"
-#include "adminctl/store/reader.h"
-#include "adminctl/store/saved_catalog.h"
-#include "adminctl/store/store.h"
+#include "adminctl/stream/shred.h"
 #include "adminctl/stream/topic_members.h"
 
 static const char *given_id;
@@ -53,9 +50,6 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
     show_stream_deleted(out, name, &shown);
     if (is_shredded) {
         output_boolean(out, "shredded", true);
-        ctl_note("the nodes' journals, backups and copies of the store still have its records. "
-                 "Those of the store cannot be read any more once you have changed the master key "
-                 "(`adminctl store key --rotate`) and destroyed the old one");
     }
     context_report(out, ctl);
     return report_end(&out);
@@ -63,134 +57,14 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
 
 static bool given_now;
 static bool given_shred;
+static struct shred *shred; /* while --shred runs */
 static const struct option_spec stream_delete_specs[] = {
     {"now", 0, OPTION_FLAG, &given_now, NULL,
      "delete it for ever, so that it cannot be undeleted; also works after an ordinary delete"},
     {"shred", 0, OPTION_FLAG, &given_shred, NULL,
-     "as --now, and wait until its key and records are deleted in the object store"},
+     "as --now, and wait until its bytes are gone from the nodes, the store and mirrors"},
     {"id", 0, OPTION_TEXT, &given_id, "ID", "only the stream with this ID"},
     PREVIEW_OPTION};
-
-/* Waits until the object store has nothing of a stream that is deleted for good: neither its own
- * objects, nor those of the streams that it was restored from, or that drills have made of it.
- * Functions return 0, or an exit code after printing the error. Deletes nothing: logd does that
- * (logd/ship/clean.h). */
-
-enum { SHRED_STREAMS_MAX = 256 };
-
-/* Zeroed is empty. */
-struct shred {
-    struct uuid stream; /* that has the name; nil: it was deleted before */
-    struct uuid ids[SHRED_STREAMS_MAX];
-    size_t count;
-};
-
-static void add(struct shred *self, const struct uuid *id)
-{
-    size_t i = 0;
-    while (i < self->count && !uuid_equal(&self->ids[i], id)) {
-        i++;
-    }
-    if (i == self->count && i < SHRED_STREAMS_MAX) {
-        self->ids[self->count++] = *id;
-    }
-}
-
-struct looking {
-    struct shred *shred;
-    struct uuid found;
-    bool has_found;
-};
-
-static bool on_name(void *ud, const char *name)
-{
-    struct looking *self = ud;
-    self->has_found = relatives_stream_of(span_of(name), &self->found) &&
-                      relatives_are(&self->found, &self->shred->stream);
-    return false;
-}
-
-/* Add the stream and its relatives, as far as they have objects. */
-static int add_relatives(struct ctl *ctl, struct shred *self)
-{
-    static const char *const folders[] = {"h/", "s/"};
-    int result = 0;
-    for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++) {
-        struct looking looking = {self, relatives_first(&self->stream), true};
-        while (result == 0 && looking.has_found) {
-            char after[CHUNK_OBJECT_NAME_BYTES];
-            relatives_behind(&looking.found, folders[i][0], after);
-            struct uuid before = looking.found;
-            looking.has_found = false;
-            result = lost_walk(ctl, folders[i], after, on_name, &looking);
-            looking.has_found = looking.has_found && !uuid_equal(&before, &looking.found);
-            if (looking.has_found) {
-                add(self, &looking.found);
-            }
-        }
-    }
-    return result;
-}
-
-/* Call it before the stream is deleted. For `what`, see ask. */
-static int shred_begin(struct ctl *ctl, char *name, const char *what, struct shred *ret_shred)
-{
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    struct uuid id;
-    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                                 .name = name};
-    int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
-    if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) {
-        return 0;
-    }
-    if (error != 0) {
-        return ask_explain(ctl, error, refusal, what);
-    }
-    const Railgun__StreamInfo *info = answer->stream;
-    (void) uuid_from_bytes(bytes_of(info->stream_id), &ret_shred->stream); /* the server sends it */
-    /* The ID of a stream that was restored in format 2 does not show its origin. */
-    for (size_t i = 0; i < info->n_restored_from; i++) {
-        if (uuid_from_bytes(bytes_of(info->restored_from[i]), &id) == 0) {
-            add(ret_shred, &id);
-        }
-    }
-    bool is_closed = info->spec != NULL && info->spec->restoring;
-    add(ret_shred, &ret_shred->stream);
-    int result = is_closed ? add_relatives(ctl, ret_shred) : 0;
-    if (result == 0 && is_closed && ret_shred->count > 1) {
-        result =
-            ctl_refuse(ERR_DIFFERS,
-                       "stream '%s' is still being restored, so the store would keep the objects "
-                       "of the lost stream. Repeat `adminctl restore` first",
-                       name);
-    }
-    return result;
-}
-
-/* The stream with this ID is deleted. */
-static int shred_wait(struct ctl *ctl, struct shred *self, struct span id)
-{
-    struct uuid deleted = {{0}};
-    (void) uuid_from_bytes(id, &deleted);          /* the server sends it */
-    if (!relatives_are(&deleted, &self->stream)) { /* it was deleted before */
-        self->count = 0;
-    }
-    self->stream = deleted;
-    add(self, &deleted);
-    int result = add_relatives(ctl, self);
-    result = result == 0 ? store_wait_erased(ctl, self->ids, self->count) : result;
-    result = result == 0 ? lost_copy_wait(ctl) : result;
-    if (result != 0) {
-        ctl_note("the stream is deleted, but may not be shredded yet. To wait for that, repeat "
-                 "the command with %s%s",
-                 HINT("--id %s", UUID_TEXT(&deleted)),
-                 ctl->partitions->is_whole ? STR_FORMAT(64, ", and only for --partition %u",
-                                                        (unsigned) ctl->partitions->current)
-                                           : "");
-    }
-    return result;
-}
 
 static int find_to_delete(struct ctl *ctl, struct partitions *chosen)
 {
@@ -221,13 +95,11 @@ static int check_gone(struct ctl *ctl)
     return error == ERR_DENIED ? CTL_FAIL_CALL(ctl, error, "cannot %s", ctl->what) : 0;
 }
 
-static int delete_one(struct ctl *ctl)
+/* Returns 0 and *ret_answer, which stays NULL if the stream was gone already; or an exit code. */
+static int send_delete(struct ctl *ctl, Railgun__DeleteOk **ret_answer)
 {
     struct uuid id = {{0}};
-    LOCAL_MESSAGE(Railgun__DeleteOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    struct shred shred = {0};
-
     bool has_id = find_id(ctl, &id);
     if (ctl->partitions->is_whole && uuid_is_nil(&id)) {
         return check_gone(ctl);
@@ -242,22 +114,57 @@ static int delete_one(struct ctl *ctl)
         .has_stream_id = has_id,
         .stream_id = {sizeof(id.bytes), id.bytes},
     };
-    int result = given_shred ? store_require(ctl, NULL) : ctl_connect(ctl);
-    result =
-        result == 0 && given_shred ? shred_begin(ctl, request.name, ctl->what, &shred) : result;
+    int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
-    if (error == ERR_NOT_FOUND && given_shred &&
-        has_id) { /* deleted for good: wait for its objects */
-        return shred_wait(ctl, &shred, uuid_span(&id));
+    int error = ASK_QUIETLY(ctl, &request, ret_answer, &refusal);
+    if (error == ERR_NOT_FOUND && given_shred && has_id) { /* deleted for good: only wait */
+        shred_note_deleted(shred, ctl, uuid_span(&id));
+        return 0;
     }
-    if (error != 0) {
-        return ask_explain(ctl, error, refusal, ctl->what);
+    if (error == 0 && given_shred) {
+        shred_note_deleted(shred, ctl, bytes_of((*ret_answer)->stream_id));
     }
-    result = given_shred ? shred_wait(ctl, &shred, bytes_of(answer->stream_id)) : 0;
-    return result == 0 ? show_deleted(ctl, ctl->arguments[0], answer, given_shred) : result;
+    return ask_explain(ctl, error, refusal, ctl->what);
+}
+
+static int delete_one(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DeleteOk, answer);
+    int result = send_delete(ctl, &answer);
+    return result == 0 && answer != NULL ? show_deleted(ctl, ctl->arguments[0], answer, false)
+                                         : result;
+}
+
+static Railgun__DeleteOk *shred_answers[KAFKA_PARTITIONS_MAX];
+
+static int delete_to_shred(struct ctl *ctl)
+{
+    return send_delete(ctl, &shred_answers[ctl->partitions->current]);
+}
+
+static int show_shredded(struct ctl *ctl)
+{
+    const Railgun__DeleteOk *answer = shred_answers[ctl->partitions->current];
+    return answer != NULL ? show_deleted(ctl, ctl->arguments[0], answer, true) : 0;
+}
+
+/* Each step covers all partitions, so that the command waits only once. */
+static int shred_all(struct ctl *ctl)
+{
+    shred = shred_new(ctl);
+    int result = shred_prepare(shred, ctl, find_id);
+    result = result == 0 ? partitions_each(ctl, delete_to_shred) : result;
+    if (result == 0) {
+        result = shred_finish(shred, ctl);
+    }
+    result = result == 0 ? partitions_each(ctl, show_shredded) : result;
+    for (size_t i = 0; i < KAFKA_PARTITIONS_MAX; i++) {
+        SCAN_FREE(&shred_answers[i]);
+    }
+    shred_destroy(&shred);
+    return result;
 }
 
 static int stream_delete(struct ctl *ctl)
@@ -271,7 +178,8 @@ static int stream_delete(struct ctl *ctl)
                                UNLESS_0(scope, preview_scope(ctl))};
     return preview_given
                ? preview_show(ctl, &(Railgun__Preview){MESSAGE(preview), .delete_ = &request})
-               : partitions_each(ctl, delete_one);
+           : given_shred ? shred_all(ctl)
+                         : partitions_each(ctl, delete_one);
 }
 
 static const char *given_as;

@@ -146,9 +146,10 @@ int erasure_wait(struct ctl *ctl, struct erasure_wait wait, Railgun__ErasuresOk 
         wait.number = wait.number != 0 ? wait.number : state->newest;
         working_ms = waits_only_for_down_nodes(state) ? working_ms : ctl_now_ms();
         /* With nothing left, the catalogue is about to store that the erasure is done. */
-        if (state->done >= wait.number || (state->n_left != 0 && erasure_is_overdue(state)) ||
-            (wait.skips_down && ctl_now_ms() >= working_ms + DOWN_MS) ||
-            (wait.until_ms != 0 && ctl_now_ms() >= wait.until_ms)) {
+        bool is_late = wait.until_ms != 0 ? ctl_now_ms() >= wait.until_ms
+                                          : state->n_left != 0 && erasure_is_overdue(state);
+        if (state->done >= wait.number || is_late ||
+            (wait.skips_down && ctl_now_ms() >= working_ms + DOWN_MS)) {
             return 0;
         }
         if (state->newest < wait.number) {

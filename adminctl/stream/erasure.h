@@ -18,7 +18,7 @@ struct erasure_wait {
     const char *stream; /* for the user's rights; NULL: an operator asks about all streams */
     uint64_t number;    /* 0: the newest erasure, as of the first answer */
     bool skips_down;    /* also end when only nodes that do not answer are left */
-    uint64_t until_ms;  /* also end at this time of ctl_now_ms; 0: never */
+    uint64_t until_ms;  /* end at this time of ctl_now_ms; 0: when it is overdue */
 };
 /* Wait until the erasure is done or overdue, and print what is left whenever that changes. Returns 0
  * and the last state (free it), or an exit code after printing the error. */

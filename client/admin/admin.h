@@ -23,6 +23,10 @@ static inline int admin_check(struct rg_client *client, const char *function, bo
     return 0;
 }
 
+/* The same for the arguments of a removal, which must make exactly one choice. */
+int admin_check_removal(struct rg_client *client, const char *function, const char *stream,
+                        const struct rg_remove *what);
+
 /* Send a request, for example a Railgun__Purge, and unpack its answer: ADMIN_ASK(client, PURGE,
  * &purge, &purge_ok). Free the answer with SCAN_FREE in any case. Returns 0, or an error, noted for
  * rg_last_error. */

@@ -38,23 +38,32 @@ int rg_stream_purge_with(struct rg_client *client, const char *stream, const str
     return result;
 }
 
+int admin_check_removal(struct rg_client *client, const char *function, const char *stream,
+                        const struct rg_remove *what)
+{
+    int result = admin_check(client, function,
+                             stream != NULL && what != NULL &&
+                                 (what->key.data != NULL || what->key.size == 0));
+    if (result < 0) {
+        return result;
+    }
+    int choices = (what->first != 0 || what->last != 0) + (what->key.size != 0) +
+                  (span_of_text(what->filter).size != 0);
+    return choices == 1 ? 0 : error_note(ERR_USAGE, "give either offsets, a key or a filter");
+}
+
 int rg_stream_remove(struct rg_client *client, const char *stream, const struct rg_remove *what,
                      uint64_t *ret_removed)
 {
     uint64_t unused = 0;
     ret_removed = ret_removed != NULL ? ret_removed : &unused;
     *ret_removed = 0;
-    int result = admin_check(client, "rg_stream_remove",
-                             stream != NULL && what != NULL &&
-                                 (what->key.data != NULL || what->key.size == 0));
+    int result = admin_check_removal(client, "rg_stream_remove", stream, what);
     if (result < 0) {
         return result;
     }
     bool has_range = what->first != 0 || what->last != 0;
     bool has_filter = span_of_text(what->filter).size != 0;
-    if (has_range + has_filter + (what->key.size != 0) != 1) {
-        return error_note(ERR_USAGE, "give either offsets, a key or a filter");
-    }
     Railgun__OffsetRange range = {MESSAGE(offset_range), WITH(first, what->first),
                                   WITH(last, what->last != 0 ? what->last : what->first)};
     Railgun__OffsetRange *ranges = &range;

@@ -30,7 +30,7 @@ enum {
     RESUME_STREAM_ID = 1,
     RESUME_STAGE,
     RESUME_AT,
-    RESUME_RUNS_ARE_LATE,
+    RESUME_OUTPUTS_WAIT,
     RESUME_REMOVE,
     RESUME_GROUP,
     RESUME_COPIES_AT,
@@ -43,9 +43,9 @@ struct erasing {
     bool hurries;
     uint64_t removed; /* by this request */
     enum stage stage;
-    uint64_t at;        /* the next offset in the table, or the next Remove of the choice */
-    bool runs_are_late; /* they may arrive after the removal */
-    uint64_t round;     /* of runs that is awaited; 0: not known yet */
+    uint64_t at;       /* the next offset in the table, or the next Remove of the choice */
+    bool outputs_wait; /* runs or outputs may arrive after the removal */
+    uint64_t round;    /* of runs that is awaited; 0: not known yet */
     uint64_t runs_until_ms;
 };
 
@@ -95,7 +95,7 @@ static void reply_with_resume(struct erasing *self)
     pb_append_bytes(&resume, RESUME_STREAM_ID, uuid_span(&removal->stream_id));
     pb_append_varint(&resume, RESUME_STAGE, self->stage);
     pb_append_varint(&resume, RESUME_AT, self->at);
-    pb_append_varint(&resume, RESUME_RUNS_ARE_LATE, self->runs_are_late);
+    pb_append_varint(&resume, RESUME_OUTPUTS_WAIT, self->outputs_wait);
     pb_append_bytes(&resume, RESUME_REMOVE, buf_span(&removal->resume));
     pb_append_bytes(&resume, RESUME_GROUP, buf_span(&removal->group));
     pb_append_varint(&resume, RESUME_COPIES_AT, removal->copies_at);
@@ -119,7 +119,7 @@ static bool take_resume(struct erasing *self, struct span resume)
     }
     self->stage = (enum stage) fields[RESUME_STAGE].value;
     self->at = fields[RESUME_AT].value;
-    self->runs_are_late = fields[RESUME_RUNS_ARE_LATE].value != 0;
+    self->outputs_wait = fields[RESUME_OUTPUTS_WAIT].value != 0;
     buf_set(&self->removal.resume, fields[RESUME_REMOVE].bytes);
     buf_set(&self->removal.group, fields[RESUME_GROUP].bytes);
     self->removal.copies_at = fields[RESUME_COPIES_AT].value;
@@ -220,7 +220,7 @@ static void on_round(struct errand *errand)
         ask_end(errand, &self->table, RUNS_POLL_MS, ask_round); /* serves as a pause */
         return;
     }
-    self->runs_are_late = is_on_its_way;
+    self->outputs_wait = is_on_its_way;
     enter(self, STAGE_RECORDS);
     go_on(errand);
 }
@@ -292,12 +292,15 @@ static void remove_records(struct erasing *self)
 static void on_begun(struct errand *errand)
 {
     struct erasing *self = erasing_of(errand);
-    if ((errand->answers[0].error != 0 || self->runs_are_late) && self->removed != 0) {
+    int error = errand->answers[0].error;
+    self->outputs_wait |=
+        error != 0 && cause_is(CAUSE_OUTPUTS_WAIT, error_view(answer_of(errand)).detail);
+    if ((error != 0 || self->outputs_wait) && self->removed != 0) {
         reply_with_resume(self); /* an Error has no count, so the next request gets the Error */
-    } else if (errand->answers[0].error != 0) {
-        errand_reply(errand, BODY(ERROR), answer_of(errand));
-    } else if (self->runs_are_late) {
+    } else if (self->outputs_wait) {
         errand_fail(errand, ERR_TIMEOUT, ERASURE_OUTPUTS_WAIT);
+    } else if (error != 0) {
+        errand_reply(errand, BODY(ERROR), answer_of(errand));
     } else {
         reply(self, span_of(""), erase_ok_view(answer_of(errand)).erasure);
     }

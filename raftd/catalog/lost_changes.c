@@ -217,6 +217,19 @@ static const char *event_of(const struct catalog_stream *own, const struct catal
                : NULL;
 }
 
+/* Disks from before an erasure have the erased bytes again, so the erasure begins anew. */
+static void tell_erasure(const struct lost_changes *self, const struct catalog_stream *saved,
+                         const char *name)
+{
+    LOCAL_BUF(command);
+    VIEW_WRITE(&command, catalog_command,
+               WITH_MESSAGE(erase, catalog_erase, .namespace_ = catalog_stream_namespace(saved),
+                            WITH_MESSAGE(erase, erase, .stream = span_of(name),
+                                         .stream_id = uuid_span(&saved->id))));
+    tell_command(self, saved->log_group, TEXT("stream '%s' had an erasure", saved->key),
+                 buf_span(&command));
+}
+
 void lost_changes_visit_stream(const struct lost_changes *self, uint64_t log_group)
 {
     const struct catalog_stream *own = catalog_find_log_group(self->own, log_group);
@@ -249,6 +262,10 @@ void lost_changes_visit_stream(const struct lost_changes *self, uint64_t log_gro
     }
     LIST_EACH (const struct catalog_group, group, &saved->groups, link) {
         visit_group(self, group);
+    }
+    if (own != NULL && saved->erasure > own->erasure &&
+        self->own->mode.level >= CLUSTER_LEVEL_SEVEN) {
+        tell_erasure(self, saved, gets_name ? fate.name : own->name);
     }
 }
 
@@ -391,6 +408,11 @@ static void visit_settings(const struct lost_changes *self)
                   cluster_leaves(saved), CLUSTER_LEAVES);
     visit_setting(self, "copy_rate", CLUSTER_SETTINGS__COPY_RATE, cluster_copy_rate(own),
                   cluster_copy_rate(saved), CLUSTER_COPY_RATE);
+    if (self->own->mode.level >= CLUSTER_LEVEL_SEVEN) {
+        visit_setting(self, "erase_within", CLUSTER_SETTINGS__ERASE_WITHIN_MS,
+                      cluster_erase_within_ms(own), cluster_erase_within_ms(saved),
+                      CLUSTER_ERASE_WITHIN_MS);
+    }
 }
 
 void lost_changes_visit(const struct lost_changes *self)

@@ -58,7 +58,8 @@ int handle_erase(struct raftd *self, struct call *call)
                                      .erase = &what};
     if (call->erase->by_content && has_waiting_outputs(self, &command)) {
         (void) raftd_propose_own(self, RAFTD_COMMAND(.erase = &command)); /* the client repeats */
-        return call_refuse(call, ERR_TIMEOUT, ERASURE_OUTPUTS_WAIT);
+        /* After a TIMEOUT, frontd would ask again, without removing the outputs that arrive. */
+        return call_refuse(call, ERR_DIFFERS, ERASURE_OUTPUTS_WAIT);
     }
     raftd_propose(self, RAFTD_COMMAND(.erase = &command), call->ticket, span_of("erasure"));
     return 0;

@@ -1,9 +1,12 @@
 """What `stream erase`, `erasure status` and their requests remove, show, refuse and log."""
 
 import json
+import signal
+import subprocess
+import tarfile
 from typing import Any
 
-from gateway_node import Node, main, wait_for
+from gateway_node import HERE, Node, main, wait_for
 from nats_link import Link as NatsLink
 from rights_native import ERRORS, Link, decode
 from timer_commands_test import ctl, data, web
@@ -135,6 +138,117 @@ def test_the_audit_log_has_the_count_and_the_number_but_no_log_has_the_key(node:
     wait_for(lambda: f'detail="erase audited" removed=2 erasure={number}' in logs(node))
     assert logs(node).count('detail="erase audited"') == 1
     assert SECRET not in logs(node)
+
+
+def test_the_command_waits_until_the_erasure_is_done(node: Node) -> None:
+    ctl(node, "stream ensure awaited")
+    publish(node, "awaited", "x")
+    result = erase(node, "awaited", "--key x --wait")
+    assert result["is_done"], result
+    number = result["erasure"]
+    assert data(node, "erasure status awaited --wait") == {
+        "state": "done", "newest": number, "done": number, "due": None, "left": []}
+
+
+def test_runs_that_wait_for_a_full_stream_are_erased_when_it_has_taken_them(node: Node) -> None:
+    """It provokes CAUSE_OUTPUTS_WAIT."""
+    ctl(node, "stream ensure full --timers --max-records 1 --refuse-when-full")
+    publish(node, "full", "ann")
+    ctl(node, "pub full x --after 1ms --key ann")
+    wait_for(lambda: timers(node, "full") == [])
+    link, request = Link(node, ""), {"stream": "full", "keys": "bob"}
+    while "erase_ok" in (answer := link.ask("erase", request)):
+        request["resume"] = decode("EraseOk", answer["erase_ok"])["resume"]
+    error = decode("Error", answer["error"])
+    assert b"wait for this stream" in error["detail"], error
+    assert erase(node, "full", "--key ann")["removed"] == 2
+    assert payloads(node, "full") == []
+
+
+def test_outputs_that_wait_for_a_full_stream_are_erased_when_it_has_taken_them(node: Node) -> None:
+    ctl(node, "stream ensure source")
+    ctl(node, "stream ensure target --max-records 1 --refuse-when-full")
+    publish(node, "source", "ann")
+    publish(node, "target", "ann")
+    pipe = node.command("pipe", "source", "target", "--group", "g")
+    with subprocess.Popen(pipe, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as piping:
+        try:
+            wait_for(lambda: "STREAM_FULL" in ctl(node, "stream info source"))
+            ctl(node, "erasure status")  # raftd then has fresh reports
+            assert erase(node, "target", "--key ann")["removed"] == 2
+        finally:
+            piping.kill()
+    assert payloads(node, "target") == []
+
+
+def test_http_and_jetstream_begin_erasures(node: Node) -> None:
+    nats = NatsLink(node.address("nats"))
+    nats.add_stream("WEB", "web.>")
+    for subject in "abc":
+        nats.request(f"web.{subject}", subject)
+    web(node, "DELETE WEB/records?key=web.a&erase=true&keep=1", status=400)
+    result = web(node, "DELETE WEB/records?key=web.a&erase=true")
+    assert result == {"removed": 1, "erasure": web(node, "GET WEB/erasures")["newest"]}
+    assert '"success":true' in nats.api("STREAM.MSG.DELETE.WEB", {"seq": 2, "no_erase": True})
+    assert web(node, "GET WEB/erasures")["newest"] == result["erasure"]
+    assert '"success":true' in nats.api("STREAM.MSG.DELETE.WEB", {"seq": 3})
+    assert web(node, "GET WEB/erasures")["newest"] > result["erasure"]
+
+
+def test_a_topic_is_shredded_without_a_store_and_with_its_dead_letters(node: Node) -> None:
+    ctl(node, "stream ensure shredded --partitions 3")
+    ctl(node, "group ensure shredded g --dlq shredded-dead")
+    publish(node, "shredded._p1", "ann")
+    ctl(node, "consume shredded --group g --reject --idle 300ms")
+    wait_for(lambda: payloads(node, "shredded-dead") == ["ann"])
+    assert data(node, "stream delete shredded --shred --all-partitions --yes shredded")["shredded"]
+    assert data(node, "erasure status")["state"] == "done"
+    assert payloads(node, "shredded-dead") == []
+    ctl(node, "stream undelete shredded", 3)
+
+
+def test_a_node_that_is_down_makes_an_erasure_overdue_until_it_returns(_: Node) -> None:
+    with Node("--cluster-port", "24700") as first:
+        token = first.adminctl("cluster", "token").strip()
+        with Node("--cluster-port", "24800", "--join", token) as second:
+            ctl(first, "cluster status --wait")
+            ctl(first, "stream ensure s --replicas 1")
+            ctl(first, "stream ensure gone --replicas 1")
+            ctl(first, "stream move s --to 1")
+            ctl(first, "stream move gone --to 1")
+            ctl(first, "cluster set --erase-within 1s")
+            second.signal_all(signal.SIGKILL)
+            assert "node 2 (does not answer)" in ctl(first, "stream erase s --wait --yes s", 5)
+            state = data(first, "erasure status")
+            assert state["state"] == "overdue", state
+            assert (2, "node") in [(rest["node"], rest["place"]) for rest in state["left"]]
+            status = first.command("cluster", "status")
+            wait_for(lambda: b"an erasure is overdue on node 2"
+                     in subprocess.run(status, capture_output=True, check=False).stdout)
+            assert first.metric("erasure_overdue", "raftd-0") == 1
+            assert first.metric("erasure_age_seconds", "raftd-0") > 0
+            said = ctl(first, "stream delete gone --shred --yes gone", 5)
+            assert "node 2 (does not answer)" in said and "erasure status --wait" in said, said
+            ctl(first, "stream info gone", 3)
+            second.up()
+            wait_for(lambda: data(first, "erasure status")["state"] == "done")
+            assert first.metric("erasure_overdue", "raftd-0") == 0
+            assert first.metric("erasure_age_seconds", "raftd-0") == 0
+
+
+def test_level_6_refuses_an_erasure_before_it_removes_anything(_: Node) -> None:
+    old = Node()
+    with tarfile.open(HERE / "../compat/80771a3/data.tar.xz") as archive:
+        archive.extractall(old.dir)
+    with old as node:
+        nats = NatsLink(node.address("nats"))
+        nats.add_stream("OLD", "old.>")
+        nats.request("old.a", "a")
+        for line in "stream erase OLD --all --yes OLD", "cluster set erase_within=1h":
+            assert "adminctl cluster upgrade" in ctl(node, line, 1)
+        assert "no store is set" in ctl(node, "stream delete OLD --shred --yes OLD", 3)
+        assert payloads(node, "OLD") == ["a"]
+        assert '"success":true' in nats.api("STREAM.MSG.DELETE.OLD", {"seq": 1})
 
 
 if __name__ == "__main__":

@@ -86,6 +86,8 @@ row(f"POST {STREAM}/timers", stream("pub"), body="x")
 row(f"PUT {STREAM}/timers/{{timer}}", stream("pub"), body="x")
 row(f"GET {STREAM}/timers/{{timer}}", stream("sub"))
 row(f"DELETE {STREAM}/timers/{{timer}}", stream("pub"))
+row(f"DELETE {STREAM}/records, to erase", stream("manage"), "?key=k&erase=true")
+row(f"GET {STREAM}/erasures", stream("manage"))
 row(f"POST {STREAM}/purge", stream("manage"), "?before=1")
 for thing, right in (STREAM, stream), (GROUP, group):
     row(f"GET {thing}", sees)

@@ -12,7 +12,7 @@ WITHOUT_OPERATION = {
         ping, pong, watch, verify, describe *, list *, timers GET, timers LIST, transact LIST,
         dead_letters LIST, access WHOAMI, access USERS, access CAN, access QUOTAS, cluster STATUS,
         cluster TOKENS, cluster AUTHORITIES, cluster PLAN, cluster STORE, cluster CHECK_STORE,
-        cluster STORE_*""",
+        cluster STORE_*, erasures""",
     "changes only its own connection": "hello, auth, credit",
     "is about ephemeral messages, which a fault may lose": "es_*, request, request_cancel, reply",
     "is always refused": "* NODE, * NAMESPACE, * CLUSTER, * CONNECTIONS, lock EXCHANGE",

@@ -483,6 +483,15 @@ static int do_remove(void)
     return result;
 }
 
+static int do_erase(void)
+{
+    struct rg_remove what = {.key = bytes_of(field("key"))};
+    uint64_t removed = 0;
+    int result = rg_stream_erase(client, text("stream"), &what, flag("wait"), &removed);
+    say_number("removed", removed);
+    return result;
+}
+
 static int do_catch_up(void)
 {
     struct rg_reader *reader = named_source()->reader;
@@ -676,6 +685,7 @@ static int run_command(void)
         {"get", do_get},
         {"put", do_put},
         {"remove", do_remove},
+        {"erase", do_erase},
         {"catch_up", do_catch_up},
         {"read", do_read},
         {"consume", do_consume},

@@ -115,6 +115,9 @@ const streamOperations = (client) => ({
     return { offset: Number(payload === undefined ? await table.deleteKey(data(key), { ifOffset })
       : await table.put(data(key), data(payload), { ifOffset, ttlMs })) };
   },
+  async erase({ stream, key, wait }) {
+    return { removed: await client().stream(stream).erase({ key: data(key), wait }) };
+  },
   async remove({ stream, offset, key, filter, keep }) {
     const what = { offsets: offset && [offset], key: data(key), filter, keep };
     return { removed: await client().stream(stream).remove(what) };

@@ -177,6 +177,10 @@ class Driver:
             stream.put(key, data_of(line["payload"]), if_offset=offset, ttl=ttl)
             if "payload" in line else stream.delete_key(key, if_offset=offset))}
 
+    async def erase(self, line: Line) -> Line:
+        return {"removed": await done(self.stream(line).erase(key=line.get("key"),
+                                                              wait=line.get("wait", False)))}
+
     async def remove(self, line: Line) -> Line:
         return {"removed": await done(self.stream(line).remove(
             offsets=line.get("offset"), key=data_of(line.get("key")), filter=line.get("filter"),

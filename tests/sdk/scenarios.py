@@ -676,6 +676,16 @@ def removed_records_are_neither_read_nor_delivered(scene: Scene) -> None:
     same(client("commit", of="c", commits=[{"offsets": [2, 5], "outputs": []}])["results"], [0])
 
 
+@scenario
+def an_erasure_needs_a_choice_and_can_be_awaited(scene: Scene) -> None:
+    client = scene.filled("a", "b", "a")
+    same(client.attempt("erase", stream="s")["error"]["name"], "USAGE")
+    same(client("erase", stream="s", key="a", wait=True)["removed"], 2)
+    same(json.loads(scene.adminctl("erasure", "status", "-o", "json"))["state"], "done")
+    client("read", "r", stream="s")
+    same(payloads(client("catch_up", of="r")["records"]), [b"2"])
+
+
 # --- timers, priorities and rates ---
 
 DAY_MS = 86_400_000

@@ -12,6 +12,7 @@ extern const struct web_part api_publish;
 extern const struct web_part api_read;
 extern const struct web_part api_keys;
 extern const struct web_part api_remove;
+extern const struct web_part api_erasures;
 
 /* Does the request say that its body is JSON Lines? */
 bool api_is_json_lines(const struct web_call *call);

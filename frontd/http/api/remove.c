@@ -1,6 +1,7 @@
 /* remove: DELETE /v1/streams/S/records. Must never remove anything unless the request says what. */
 #include "frontd/http/api/records.h"
 
+#include <assert.h>
 #include <inttypes.h>
 
 #include "common/base/err.h"
@@ -10,8 +11,10 @@
 #include "common/wire/offset_set.h"
 #include "common/wire/pb.h"
 
+static_assert(ERASE__RANGES == REMOVE__RANGES, "remove_records writes both");
+
 struct removing {
-    struct buf request;
+    struct buf request; /* a Remove or an Erase */
     uint64_t removed;
 };
 
@@ -32,10 +35,28 @@ bool api_put_ranges(struct buf *out, uint32_t field, struct span list)
     return true;
 }
 
+static void on_erased(struct web_call *call, struct erase_ok_view ok)
+{
+    struct removing *self = call->ud;
+    LOCAL_BUF(out);
+    self->removed += ok.removed;
+    if (ok.has_resume) {
+        VIEW_WRITE(&out, erase, WITH(resume, ok.resume));
+        web_ask_parts(call, 0, BODY(ERASE), buf_span(&self->request), buf_span(&out));
+    } else {
+        buf_printf(&out, "{\"removed\": %" PRIu64 ", \"erasure\": %" PRIu64 "}\n", self->removed,
+                   ok.erasure);
+        web_respond(call, 200, WEB_JSON, buf_span(&out));
+    }
+}
+
 static void on_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct removing *self = call->ud;
     LOCAL_BUF(out);
+    if (answer->type == BODY(ERASE_OK)) {
+        on_erased(call, erase_ok_view(answer->body));
+    }
     if (answer->type != BODY(REMOVE_OK)) {
         return;
     }
@@ -70,8 +91,10 @@ static void remove_records(struct web_call *call)
     const char *filter = web_param(call, "filter");
     uint64_t before = 0;
     uint64_t keep = 0;
+    bool erases = false;
     if (!api_check_keys(call) || !web_param_number(call, "before", INT64_MAX, &before) ||
-        !web_param_number(call, "keep", INT64_MAX, &keep)) {
+        !web_param_number(call, "keep", INT64_MAX, &keep) ||
+        !web_param_flag(call, "erase", &erases)) {
         return;
     }
     if ((offsets != NULL) + (key != NULL) + (filter != NULL) != 1) {
@@ -81,6 +104,15 @@ static void remove_records(struct web_call *call)
         web_fail(call, ERR_BAD_REQUEST, "offsets: must be a list such as 7,10-12");
     } else if (before == 0 && web_param(call, "before") != NULL) {
         web_fail(call, ERR_BAD_REQUEST, "before: must be a number from 1");
+    } else if (erases && (before != 0 || web_param(call, "keep") != NULL)) {
+        web_fail(call, ERR_BAD_REQUEST, "erase: not with before or keep");
+    } else if (erases) {
+        VIEW_WRITE(&self->request, erase, WITH(stream, span_of(web_param(call, "stream"))),
+                   .has_filter = filter != NULL, .filter = span_or_empty(filter));
+        if (key != NULL) {
+            pb_append_bytes(&self->request, ERASE__KEYS, span_of(key));
+        }
+        web_ask(call, 0, BODY(ERASE), buf_span(&self->request));
     } else {
         VIEW_WRITE(&self->request, remove, WITH(stream, span_of(web_param(call, "stream"))),
                    .key = span_or_empty(key), .filter = span_or_empty(filter), .before = before,
@@ -90,7 +122,8 @@ static void remove_records(struct web_call *call)
 }
 
 static const struct web_route routes[] = {
-    {"DELETE", "/v1/streams/{stream}/records", remove_records, "offsets key filter before keep", 0},
+    {"DELETE", "/v1/streams/{stream}/records", remove_records,
+     "offsets key filter before keep erase", 0},
     {0},
 };
 

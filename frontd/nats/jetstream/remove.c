@@ -9,6 +9,7 @@
 struct removal {
     uint64_t count;  /* of the messages that are gone */
     uint64_t offset; /* of the one message to delete */
+    bool erases;     /* its bytes are to be destroyed */
     struct {
         struct span filter; /* empty: all subjects */
         bool is_key;
@@ -180,19 +181,47 @@ void jet_stream_purge(struct jet_call *call, struct span json)
 
 /* --- one message --- */
 
+/* The message is gone from the stream or its timers. The answer does not wait for the bytes. */
+static void message_erase(struct jet_call *call)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, erase, .stream = buf_span(&call->stream));
+    jet_ask_own(call, BODY(ERASE), buf_span(&body), jet_confirm);
+}
+
+/* The queue may still have the bytes of the job that became the dead letter. */
+static void dead_erased(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        message_erase(call);
+    }
+}
+
+static void dead_removed(struct jet_call *call, const struct gateway_answer *answer)
+{
+    const struct removal *self = jet_state(call, &job);
+    if (answer->error == 0 && self->erases) {
+        jet_dead_remove(call, BODY(ERASE), dead_erased);
+    } else {
+        jet_confirm(call, answer);
+    }
+}
+
 static void dead_found(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (answer->error == ERR_OUT_OF_RANGE) {
         jet_refuse(call, JET_NOTHING_TO_DELETE, "");
     } else if (!jet_has_failed(call, answer)) {
-        jet_dead_remove_found(call, jet_confirm);
+        jet_dead_remove_found(call, dead_removed);
     }
 }
 
 static void message_removed(struct jet_call *call, const struct gateway_answer *answer)
 {
     const struct removal *self = jet_state(call, &job);
-    if (self->count != 0) {
+    if (self->count != 0 && self->erases) {
+        message_erase(call);
+    } else if (self->count != 0) {
         jet_confirm(call, answer);
     } else if (answer->error == ERR_OUT_OF_RANGE) {
         jet_refuse(call, JET_BEYOND_END, "no message found");
@@ -215,6 +244,8 @@ void jet_message_delete(struct jet_call *call, struct span json)
         jet_refuse(call, JET_BAD_CHOICE, "a sequence is needed");
         return;
     }
+    self->erases = !jet_flag(&request, "no_erase") &&
+                   catalog_has_level(call->jet->session->frontd->catalog, CLUSTER_LEVEL_SEVEN);
     self->in_timers = jet_schedule_offset(self->offset) != 0 && jet_has_timers(call);
     self->offset -= self->in_timers ? JET_SCHEDULE_BASE : 0;
     VIEW_WRITE(

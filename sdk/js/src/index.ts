@@ -18,8 +18,8 @@ export type { HeadersInput, NewRecord, RecordOptions, Start, StoredRecord } from
 export type { Abortable, ConnectOptions } from "./session.js";
 export type { NextOptions, Opening } from "./source.js";
 export type {
-  AppendOptions, DeleteOptions, Detailed, EnsureOptions, GroupSpec, HistoryOptions, PublishOptions,
-  PurgeOptions, PutOptions, RemoveOptions, Stream, StreamSpec,
+  AppendOptions, DeleteOptions, Detailed, EnsureOptions, EraseOptions, GroupSpec, HistoryOptions,
+  PublishOptions, PurgeOptions, PutOptions, RemoveOptions, Stream, StreamSpec,
 } from "./stream.js";
 export type {
   Responder, SubscribeOptions, Subscription, SubscriptionEvent,

@@ -64,6 +64,11 @@ export interface RemoveOptions extends Abortable {
   keep?: number;
 }
 
+export interface EraseOptions extends Pick<RemoveOptions, "offsets" | "key" | "filter" | "signal"> {
+  /** Resolve when the bytes are gone. Rejects with TIMEOUT if that is overdue. */
+  wait?: boolean;
+}
+
 /** A field that is left out keeps its stored value. */
 export interface EnsureOptions extends Abortable {
   /** With `allowDataLoss`, a whole Kafka topic needs this, too. */
@@ -410,7 +415,7 @@ export class Stream {
     });
   }
 
-  /** Removes records, and resolves to their number. Their bytes are not erased. */
+  /** Removes records, and resolves to their number. To destroy their bytes, use `erase`. */
   remove(options: RemoveOptions): Promise<number> {
     return this.#remove(this.name, options);
   }
@@ -428,6 +433,46 @@ export class Stream {
       remove.resume = ok.resume;
     } while (remove.resume);
     return removed;
+  }
+
+  /**
+   * Removes records with their dead letters and timers, and resolves to their number. The cluster
+   * then destroys their bytes. Give one of `offsets`, `key` and `filter`.
+   */
+  async erase(options: EraseOptions): Promise<number> {
+    checkOptions(options, { offsets: 1, key: 1, filter: 1, wait: 1, signal: 1 });
+    const { offsets, key, filter, wait, signal } = options;
+    const ranges = offsets === undefined ? undefined : wireRanges(offsets);
+    if ([ranges, key, filter].filter((each) => each !== undefined).length !== 1
+      || ranges?.length === 0) {
+      throw usage("give one of offsets, key and filter");
+    }
+    const keys = key === undefined ? undefined : [key];
+    const erase = { stream: this.name, ranges, keys, filter, hurries: wait } as wire.Erase;
+    let removed = 0;
+    for (;;) {
+      const ok = await this.#session.call({ erase }, "eraseOk", { signal, once: true });
+      removed += ok.removed ?? 0;
+      erase.resume = ok.resume;
+      if (ok.resume) continue;
+      if (wait) await this.#awaitErasure(ok.erasure ?? 0, signal);
+      return removed;
+    }
+  }
+
+  async #awaitErasure(number: number, signal: AbortSignal | undefined): Promise<void> {
+    for (;;) {
+      const { newest = 0, done = 0, dueUs = 0, left } =
+        await this.#session.call({ erasures: { stream: this.name } }, "erasuresOk", { signal });
+      if (done >= number) return;
+      if (newest < number) {
+        throw new RailgunError(Code.TIMEOUT, "the catalogue has lost this erasure: repeat it");
+      }
+      if (left?.length && Date.now() * 1000 > dueUs) {
+        throw new RailgunError(Code.TIMEOUT, "the erasure is overdue: see adminctl erasure status");
+      }
+      await this.#session.clock.sleep(500);
+    }
   }
 
   /**

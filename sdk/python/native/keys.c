@@ -1,6 +1,7 @@
 /* keys: the slow calls that read, write and remove the records of a key. */
 #include "sdk/python/native/native.h"
 
+#include "client/admin/erase.h"
 #include "client/base/event_loop.h"
 
 /* The result of a write with a condition on a key. With RG_ERR_WRONG_OFFSET, `offset` is that of
@@ -125,11 +126,12 @@ static PyObject *append(PyObject *Py_UNUSED(module), PyObject *arguments)
     return answer;
 }
 
+static const struct field removal_fields[] = {FIELD(rg_remove, first),  FIELD(rg_remove, last),
+                                              FIELD(rg_remove, filter), FIELD(rg_remove, before),
+                                              FIELD(rg_remove, keep),   {0}};
+
 static PyObject *remove_records(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
-    static const struct field fields[] = {FIELD(rg_remove, first),  FIELD(rg_remove, last),
-                                          FIELD(rg_remove, filter), FIELD(rg_remove, before),
-                                          FIELD(rg_remove, keep),   {0}};
     struct rg_remove what = {0};
     struct link *link = NULL;
     const char *stream = NULL;
@@ -137,12 +139,48 @@ static PyObject *remove_records(PyObject *Py_UNUSED(module), PyObject *arguments
     uint64_t removed = 0;
     if (!PyArg_ParseTuple(arguments, "O!sOO!", link_type, &link, &stream, &key, &PyDict_Type,
                           &given) ||
-        !key_from(key, &what.key) || !fields_from(given, fields, &what) || !link_enter(link)) {
+        !key_from(key, &what.key) || !fields_from(given, removal_fields, &what) ||
+        !link_enter(link)) {
         return NULL;
     }
     int result = rg_stream_remove(link->client, stream, &what, &removed);
     link_leave();
     return result < 0 ? fail(result) : PyLong_FromUnsignedLongLong(removed);
+}
+
+static PyObject *erase(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct rg_remove what = {0};
+    struct link *link = NULL;
+    const char *stream = NULL;
+    PyObject *key, *given;
+    int hurries = 0;
+    struct erase_outcome outcome;
+    if (!PyArg_ParseTuple(arguments, "O!sOO!p", link_type, &link, &stream, &key, &PyDict_Type,
+                          &given, &hurries) ||
+        !key_from(key, &what.key) || !fields_from(given, removal_fields, &what) ||
+        !link_enter(link)) {
+        return NULL;
+    }
+    int result = erase_send(link->client, stream, &what, hurries != 0, &outcome);
+    link_leave();
+    return result < 0 ? fail(result)
+                      : Py_BuildValue("KK", (unsigned long long) outcome.removed,
+                                      (unsigned long long) outcome.number);
+}
+
+static PyObject *is_erased(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct link *link = NULL;
+    const char *stream = NULL;
+    unsigned long long number = 0;
+    if (!PyArg_ParseTuple(arguments, "O!sK", link_type, &link, &stream, &number) ||
+        !link_enter(link)) {
+        return NULL;
+    }
+    int result = erase_check(link->client, stream, number);
+    link_leave();
+    return result < 0 && result != RG_ERR_AGAIN ? fail(result) : PyBool_FromLong(result == 0);
 }
 
 PyMethodDef key_functions[] = {
@@ -151,5 +189,7 @@ PyMethodDef key_functions[] = {
     {"put", put, METH_VARARGS, NULL},
     {"append", append, METH_VARARGS, NULL},
     {"remove", remove_records, METH_VARARGS, NULL},
+    {"erase", erase, METH_VARARGS, NULL},
+    {"is_erased", is_erased, METH_VARARGS, NULL},
     {0},
 };

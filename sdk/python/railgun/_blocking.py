@@ -262,6 +262,7 @@ class Stream:
     keys = blocking(aio.Stream.keys)
     watch = wrapping(aio.Stream.watch, Reader)
     remove = blocking(aio.Stream.remove)
+    erase = blocking(aio.Stream.erase)
     purge = blocking(aio.Stream.purge)
     read = wrapping(aio.Stream.read, Reader)
     consume = wrapping(aio.Stream.consume, Consumer)

@@ -243,12 +243,26 @@ class Stream:
 
     async def remove(self, *, offsets: int | range | None = None, key: str | bytes | None = None,
                      filter: str | None = None, before: int | None = None, keep: int = 0) -> int:
-        """Removes records, and returns their number. Their bytes are not erased.
+        """Removes records, and returns their number. To destroy their bytes, use `erase`.
 
         Give one of `offsets`, `key` and `filter`. With the last two, the records from the offset
         `before` on stay, and the newest `keep` matches."""
         what = {"filter": filter, "before": before_of(before), "keep": keep, **bounds_of(offsets)}
         return await self._session.call(_native.remove, self._session.link, self.name, key, what)
+
+    async def erase(self, *, offsets: int | range | None = None, key: str | bytes | None = None,
+                    filter: str | None = None, wait: bool = False) -> int:
+        """Removes records with their dead letters and timers, and returns their number. The cluster
+        then destroys their bytes. Give one of `offsets`, `key` and `filter`.
+
+        `wait`: returns when the bytes are gone. Raises the error TIMEOUT if that is overdue."""
+        session = self._session
+        what = {"filter": filter, **bounds_of(offsets)}
+        removed, number = await session.call(_native.erase, session.link, self.name, key, what,
+                                             wait)
+        while wait and not await session.call(_native.is_erased, session.link, self.name, number):
+            await session.sleep(0.5)
+        return removed
 
     async def purge(self, *, before: int | None = None, keep: int | None = None,
                     forget_ids: bool = False, all_partitions: bool = False) -> int:

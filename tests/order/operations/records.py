@@ -133,6 +133,22 @@ def remove_key(scene: Scene) -> Case:
     )
 
 
+@operation("erase")
+def erase_key(scene: Scene) -> Case:
+    stream = scene.stream(records=1)
+    scene.there.ask("publish", stream=stream, batch=batch("x", "y", key="k"))
+
+    def erase() -> int:
+        page = scene.client.ask("erase", stream=stream, keys="k")
+        removed = page["removed"]
+        while "resume" in page:
+            page = scene.client.ask("erase", stream=stream, keys="k", resume=page["resume"])
+            removed += page["removed"]
+        return int(removed)
+
+    return Case(erase, 2, payloads(stream), ["1"], undo=partial(refill, stream), undone=["kept"])
+
+
 @operation("dedup")
 def forget_id(scene: Scene) -> Case:
     stream = scene.stream(dedup={"mode": "DEDUP_OPTIONAL"})

@@ -216,6 +216,19 @@ tests:
             exp_annotations:
               summary: "Timers do not fire in time: see adminctl cluster status"
 
+  - name: an overdue erasure is reported
+    interval: 1m
+    input_series:
+      - series: railgun_erasure_overdue{instance="a"}
+        values: 0 1x5
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RailgunErasureOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "Erased records are still on a disk: see adminctl erasure status"
+
   - name: blocked publishers and waiting dead letters are reported if they last
     interval: 1m
     input_series:

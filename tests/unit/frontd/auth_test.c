@@ -121,6 +121,8 @@ static const struct permission {
     {BODY(DEAD_LETTERS), "admin"},
     {BODY(PURGE), "admin"},
     {BODY(REMOVE), "admin"},
+    {BODY(ERASE), "admin"},
+    {BODY(ERASURES), "operator"}, /* with a stream: tests/gateways/rights_native.py */
     {BODY(RESTORE), "admin"},
     {BODY(DEDUP), "admin"},
     {BODY(CLUSTER), "-"}, /* operators may use only some values of `op`; the test sends none */

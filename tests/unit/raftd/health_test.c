@@ -12,6 +12,7 @@
 #include "common/wire/report.view.h"
 #include "common/wire/scan.h"
 #include "raftd/catalog/new_generation.h"
+#include "raftd/health/erasures.h"
 #include "raftd/health/health.h"
 #include "raftd/health/spare.h"
 #include "raftd/leader/plan_io.h"
@@ -197,6 +198,7 @@ static const char *health(struct world *self)
     const struct health_input input = {.catalog = self->catalog,
                                        .reports = self->reports,
                                        .now_ms = self->now_ms,
+                                       .now_us = self->now_ms * 1000,
                                        .authority_days = self->authority_days};
     health_decide(&input, &self->memory, &verdict);
     struct span packed = pb_find_bytes(buf_span(&verdict), VERDICT__HEALTH);
@@ -372,6 +374,48 @@ TEST_WITH(world, late_timers_degrade_the_cluster_and_say_why)
     pb_end(more, problem);
     ck_assert_str_eq(health(world), "degraded timers_late:0");
     ck_assert_msg(says(world, "are held: the stream is full"), "%s", buf_text(&world->words));
+}
+
+/* Begin erasure 1000, which the nodes 1 and 2 have finished. */
+static void begin_erasure(struct world *world)
+{
+    LOCAL_BUF(command);
+    VIEW_WRITE(&command, catalog_command, .now_us = 1000,
+               WITH_MESSAGE(erase, catalog_erase, .namespace_ = span_of("default"),
+                            WITH_MESSAGE(erase, erase, .stream = span_of("orders"))));
+    ck_assert_int_eq(apply(world->catalog, &command), 0);
+    VIEW_WRITE(&world->nodes[1].more[LOGD], daemon_report, .erased = 1000);
+    VIEW_WRITE(&world->nodes[2].more[LOGD], daemon_report, .erased = 7000);
+}
+
+TEST_WITH(world, an_erasure_is_finished_only_when_every_node_says_so)
+{
+    begin_erasure(world);
+    VIEW_WRITE(&world->nodes[3].more[LOGD], daemon_report, .erased = 1000);
+    collect(world);
+    ck_assert_uint_eq(erasures_finished(world->catalog, world->reports), 0);
+    VIEW_WRITE(&world->nodes[4].more[LOGD], daemon_report, .erased = 9000);
+    collect(world);
+    ck_assert_uint_eq(erasures_finished(world->catalog, world->reports), 1000);
+    lose_node(world, 4);
+    collect(world);
+    ck_assert_uint_eq(erasures_finished(world->catalog, world->reports), 0);
+}
+
+TEST_WITH(world, an_overdue_erasure_names_each_node_and_place)
+{
+    LOCAL_BUF(rest);
+    begin_erasure(world);
+    VIEW_WRITE(&world->nodes[3].more[LOGD], daemon_report, WITH(erased, 0));
+    pb_append_bytes(
+        &world->nodes[3].more[LOGD], DAEMON_REPORT__ERASURE_LEFT,
+        VIEW_WRITE(&rest, erasure_rest, .place = RAILGUN__ERASURE_REST__PLACE__JOURNAL));
+    world->now_ms = 1 + CLUSTER_ERASE_WITHIN_MS;
+    ck_assert_str_eq(health(world), "ok");
+    world->now_ms++;
+    ck_assert_str_eq(health(world), "degraded erasure_overdue:3 erasure_overdue:4");
+    ck_assert_msg(says(world, "on node 3 (journal)") && says(world, "=> start node 4"), "%s",
+                  buf_text(&world->words));
 }
 
 TEST_WITH(world, streams_are_named_if_their_removed_set_is_large)

@@ -105,6 +105,31 @@ TEST(amendments_give_each_stream_its_later_state_and_remove_none)
     }
 }
 
+static void erase_at(struct catalog *catalog, uint64_t now_us)
+{
+    LOCAL_BUF(command);
+    VIEW_WRITE(&command, catalog_command, .now_us = now_us,
+               WITH_MESSAGE(erase, catalog_erase, .namespace_ = span_of("default"),
+                            WITH_MESSAGE(erase, erase, .stream = span_of("s"))));
+    ck_assert_int_eq(apply(catalog, &command), 0);
+}
+
+TEST(a_lost_erasure_begins_again)
+{
+    LOCAL_BUF(command);
+    struct catalog *later CLOSED_BY(catalog_destroy) = catalog_bootstrapped();
+    command_level(&command, CLUSTER_LEVEL_SEVEN);
+    ck_assert_int_eq(apply_and_reset(later, &command), 0);
+    command_ensure_stream(&command, "s", 1, "", 1);
+    ck_assert_int_eq(apply_and_reset(later, &command), 0);
+    struct catalog *own CLOSED_BY(catalog_destroy) = set_back(later);
+    erase_at(later, 1);
+    struct catalog *saved CLOSED_BY(catalog_destroy) = read_copy(own, later);
+    ck_assert_uint_eq(amend(own, saved), 1);
+    ck_assert_uint_eq(find_stream(own, "s")->erasure, catalog_mode(own)->erasures.newest);
+    ck_assert_uint_eq(amend(own, saved), 0);
+}
+
 static void set_settings(struct catalog *catalog, struct cluster_settings_view settings)
 {
     LOCAL_BUF(command);

@@ -200,6 +200,13 @@ export const recordRows = {
     filter: gives({ filter: "b" }, [1, 3]), before: gives({ key: "b", before: 3 }, [1, 3, 4]),
     keep: gives({ key: "a", keep: 1 }, [2, 3, 4]), signal,
   }],
+  "Stream.erase": [async ({ stream }, it) => {
+    await stream.erase(it.signal ? { key: "a", ...it } : it);
+    return offsetsOf(await all(stream.read()));
+  }, {
+    offsets: gives({ offsets: [1, { first: 3, last: 4 }] }, [2]), key: gives({ key: "a" }, [2, 4]),
+    filter: gives({ filter: "b" }, [1, 3]), wait: gives({ key: "a", wait: true }, [2, 4]), signal,
+  }],
   "Stream.purge": [({ stream }, it) => stream.purge({ keep: 0, ...it }), {
     before: gives({ before: 2, keep: undefined }, 1), keep: gives({ keep: 1 }, 3),
     streamId, allPartitions, signal,
