@@ -165,17 +165,18 @@ def test_runs_that_wait_for_a_full_stream_are_erased_when_it_has_taken_them(node
     assert payloads(node, "full") == []
 
 
-def test_outputs_that_wait_for_a_full_stream_are_erased_when_it_has_taken_them(node: Node) -> None:
+def test_outputs_that_wait_for_a_full_table_are_erased_when_it_has_taken_them(node: Node) -> None:
     ctl(node, "stream ensure source")
-    ctl(node, "stream ensure target --max-records 1 --refuse-when-full")
-    publish(node, "source", "ann")
+    ctl(node, "stream ensure target --table --max-records 1 --refuse-when-full")
+    publish(node, "source", "bob")
     publish(node, "target", "ann")
-    pipe = node.command("pipe", "source", "target", "--group", "g")
+    pipe = node.command("pipe", "source", "--to", "target", "--group", "g")
     with subprocess.Popen(pipe, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as piping:
         try:
-            wait_for(lambda: "STREAM_FULL" in ctl(node, "stream info source"))
+            wait_for(lambda: any(waiting["error"] for waiting
+                                 in data(node, "stream info source").get("outbox", [])))
             ctl(node, "erasure status")  # raftd then has fresh reports
-            assert erase(node, "target", "--key ann")["removed"] == 2
+            assert erase(node, "target", "--key ann --key bob")["removed"] == 2
         finally:
             piping.kill()
     assert payloads(node, "target") == []
@@ -208,9 +209,9 @@ def test_a_topic_is_shredded_without_a_store_and_with_its_dead_letters(node: Nod
 
 
 def test_a_node_that_is_down_makes_an_erasure_overdue_until_it_returns(_: Node) -> None:
-    with Node("--cluster-port", "24700") as first:
+    with Node("--cluster-port", "25300") as first:
         token = first.adminctl("cluster", "token").strip()
-        with Node("--cluster-port", "24800", "--join", token) as second:
+        with Node("--cluster-port", "25400", "--join", token) as second:
             ctl(first, "cluster status --wait")
             ctl(first, "stream ensure s --replicas 1")
             ctl(first, "stream ensure gone --replicas 1")
