@@ -313,30 +313,33 @@ def without_a_node(erasure: Erasure) -> None:
 
 
 def with_moves(erasure: Erasure) -> None:
-    """Some streams leave two nodes before the erasure. Meanwhile they move on, or return."""
-    world = erasure.world
-    homes = {name: world.dice.sample([1, 2, 3], 2) for name in ("plain", "table", "results")}
+    """Replicas move to a fourth node before the erasure. Others move during it."""
+    world, numbers = erasure.world, {1, 2, 3, 4}
+    world.nodes.append(Node(world.machine, 4))
+    world.join(world.nodes[-1])
+    homes: dict[str, list[int]] = {}
 
-    def has_moved(name: str, nodes: list[int]) -> None:
-        info = world.node.get(f"streams/{name}")
-        found = sorted(each["node"] for each in info["replicas"])
-        expect(found == nodes and not info["copying"], f"{name} is on the nodes {found}")
+    def move(name: str, without: int) -> None:
+        homes[name] = sorted(numbers - {without})
+        succeed(world.node, "stream", "move", name, "--to", ",".join(map(str, homes[name])))
 
-    for name, (first, _) in homes.items():
-        succeed(world.node, "stream", "set", name, "replicas=1", "--allow-data-loss")
-        succeed(world.node, "stream", "move", name, "--to", first)
-        eventually(partial(has_moved, name, [first]))
+    def check() -> None:
+        for name, nodes in homes.items():
+            info = world.node.get(f"streams/{name}")
+            found = sorted(each["node"] for each in info["replicas"])
+            expect(found == nodes and not info["copying"], f"{name} is on the nodes {found}")
+
+    for name in "plain", "table", "results":
+        move(name, world.dice.choice([1, 2, 3]))
+    eventually(check)
     erasure.shred()
     erasure.erase_all()
-    goals = {name: [second] for name, (_, second) in homes.items()} | {"results": [1, 2, 3]}
-    for name, nodes in goals.items():
-        time.sleep(world.dice.uniform(0, 1))
-        succeed(world.node, "stream", "set", name, f"replicas={len(nodes)}")
-        succeed(world.node, "stream", "move", name, "--to", ",".join(map(str, nodes)))
+    for name in "plain", "jobs", marked.DEAD_LETTERS, "filler":
+        time.sleep(world.dice.uniform(0, 2))
+        move(name, world.dice.choice(homes.get(name, [1, 2, 3])))
     erasure.wait()
     erasure.check_files()
-    for name, nodes in goals.items():
-        eventually(partial(has_moved, name, nodes))
+    eventually(check)
 
 
 def before_a_switch(erasure: Erasure) -> None:
