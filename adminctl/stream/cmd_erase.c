@@ -229,7 +229,10 @@ static int erasure_status(struct ctl *ctl)
         SCAN_FREE(&state);
         result = erasure_wait(ctl, wait, &state);
     }
-    result = result == 0 ? show_state(ctl, state) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = show_state(ctl, state);
     return result == 0 && given_wait && state->done < wait.number ? erasure_refuse(state, OVERDUE)
                                                                   : result;
 }

@@ -151,15 +151,24 @@ static int show_shredded(struct ctl *ctl)
 }
 
 /* Each step covers all partitions, so that the command waits only once. */
+static int take_shred_steps(struct ctl *ctl)
+{
+    int result = shred_prepare(shred, ctl, find_id);
+    if (result != 0) {
+        return result;
+    }
+    result = partitions_each(ctl, delete_to_shred);
+    if (result != 0) {
+        return result;
+    }
+    result = shred_finish(shred, ctl);
+    return result == 0 ? partitions_each(ctl, show_shredded) : result;
+}
+
 static int shred_all(struct ctl *ctl)
 {
     shred = shred_new(ctl);
-    int result = shred_prepare(shred, ctl, find_id);
-    result = result == 0 ? partitions_each(ctl, delete_to_shred) : result;
-    if (result == 0) {
-        result = shred_finish(shred, ctl);
-    }
-    result = result == 0 ? partitions_each(ctl, show_shredded) : result;
+    int result = take_shred_steps(ctl);
     for (size_t i = 0; i < KAFKA_PARTITIONS_MAX; i++) {
         SCAN_FREE(&shred_answers[i]);
     }

@@ -9,8 +9,8 @@ struct erased {
     uint64_t removed;
     uint64_t number; /* of the last erasure that has begun */
 };
-/* Send the request until its erasure has begun, and add the outcome to `sum`. While outputs wait for
- * the stream, it tries again for a while. Returns errors like ask_quietly. */
+/* Send the request until its erasure has begun, and add the outcome to `sum`. While outputs wait
+ * for the stream, it tries again for a while. Returns errors like ask_quietly. */
 int erasure_begin(struct ctl *ctl, const Railgun__Erase *request, struct erased *sum,
                   Railgun__Error **ret_refusal);
 
@@ -20,8 +20,8 @@ struct erasure_wait {
     bool skips_down;    /* also end when only nodes that do not answer are left */
     uint64_t until_ms;  /* end at this time of ctl_now_ms; 0: when it is overdue */
 };
-/* Wait until the erasure is done or overdue, and print what is left whenever that changes. Returns 0
- * and the last state (free it), or an exit code after printing the error. */
+/* Wait until the erasure is done or overdue, and print what is left whenever that changes. Returns
+ * 0 and the last state (free it), or an exit code after printing the error. */
 int erasure_wait(struct ctl *ctl, struct erasure_wait wait, Railgun__ErasuresOk **ret_state);
 /* Ask once. Returns like erasure_wait. */
 int erasure_ask(struct ctl *ctl, const char *stream, Railgun__ErasuresOk **ret_state);

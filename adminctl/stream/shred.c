@@ -219,7 +219,10 @@ int shred_prepare(struct shred *self, struct ctl *ctl, shred_id_fn *find_id)
     running = self;
     self->find_id = find_id;
     int result = check_cluster(self, ctl);
-    result = result == 0 ? partitions_each(ctl, describe_one) : result;
+    if (result != 0) {
+        return result;
+    }
+    result = partitions_each(ctl, describe_one);
     if (result != 0 || !self->has_erasures) {
         return result;
     }
@@ -280,21 +283,35 @@ static int erase_nodes(struct shred *self, struct ctl *ctl, struct family *famil
                : result;
 }
 
+/* Sets *last to each family that it waits for. */
+static int await_store(struct shred *self, struct ctl *ctl, struct family **last)
+{
+    for (uint32_t i = 0; i < self->count; i++) {
+        if (!self->families[i].is_deleted) {
+            continue;
+        }
+        *last = &self->families[i];
+        int result = await_objects(ctl, *last);
+        if (result != 0) {
+            return result;
+        }
+    }
+    return lost_copy_wait(ctl);
+}
+
 int shred_finish(struct shred *self, struct ctl *ctl)
 {
     struct family *last = NULL;
-    int result = 0;
-    for (uint32_t i = 0; i < self->count && result == 0; i++) {
-        if (self->families[i].is_deleted) {
-            last = &self->families[i];
-            result = self->has_store ? await_objects(ctl, last) : 0;
-        }
+    for (uint32_t i = 0; i < self->count; i++) {
+        last = self->families[i].is_deleted ? &self->families[i] : last;
     }
     if (last == NULL) {
         return 0;
     }
-    result = result == 0 && self->has_store ? lost_copy_wait(ctl) : result;
-    result = result == 0 && self->has_erasures ? erase_nodes(self, ctl, last) : result;
+    int result = self->has_store ? await_store(self, ctl, &last) : 0;
+    if (result == 0 && self->has_erasures) {
+        result = erase_nodes(self, ctl, last);
+    }
     if (result != 0) {
         note_repeat(self, last);
         return result;

@@ -12,7 +12,7 @@ struct erase_outcome {
 /* Remove the records, and begin the erasure. `hurries`: the caller will wait. */
 int erase_send(struct rg_client *client, const char *stream, const struct rg_remove *what,
                bool hurries, struct erase_outcome *ret_outcome);
-/* Returns 0 if the erasure is done, RG_ERR_AGAIN if it runs, and RG_ERR_TIMEOUT if it is overdue. */
+/* Returns 0 if the erasure is done, RG_ERR_AGAIN if it runs, RG_ERR_TIMEOUT if it is overdue. */
 int erase_check(struct rg_client *client, const char *stream, uint64_t number);
 
 #endif

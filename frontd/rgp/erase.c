@@ -390,8 +390,11 @@ static int begin_errand(struct session *session, const struct frame_view *view,
     const struct catalog_stream *stream = NULL;
     int result =
         session_find_stream(session, view, ask->stream, ask->stream_id, ERR_NOT_FOUND, &stream);
+    if (result != 0) {
+        return result;
+    }
     /* Timers and dead letters may have been turned on at another node. */
-    result = result == 0 ? frame_await_leader(session, view) : result;
+    result = frame_await_leader(session, view);
     if (result != 0) {
         return result;
     }

@@ -1,4 +1,4 @@
-/* erase_choice: the records that an Erase chooses, as a test for keys and as selectors of Remove. */
+/* erase_choice: the records that an Erase chooses, as a test of keys and as selectors of Remove. */
 #ifndef FRONTD_RGP_ERASE_CHOICE_H
 #define FRONTD_RGP_ERASE_CHOICE_H
 

@@ -46,7 +46,10 @@ int handle_erase(struct raftd *self, struct call *call)
 {
     const char *namespace_ = NULL;
     int error = level_need_seven(raftd_catalog(self), "an erasure", &call->detail);
-    error = error != 0 ? error : check_form(call, &namespace_);
+    if (error != 0) {
+        return error;
+    }
+    error = check_form(call, &namespace_);
     if (error != 0) {
         return error;
     }

@@ -10,6 +10,7 @@ from gateway_node import HERE, Node, main, wait_for
 from nats_link import Link as NatsLink
 from rights_native import ERRORS, Link, decode
 from timer_commands_test import ctl, data, web
+from whole_topic_test import Consumer
 
 SECRET = "ann@example.com"
 
@@ -23,7 +24,8 @@ def publish(node: Node, stream: str, *keys: str) -> None:
     link = Link(node, "")
     for first in range(0, len(keys), 1000):
         records = [{"key": key, "payload": key} for key in keys[first : first + 1000]]
-        assert "publish_ok" in link.ask("publish", {"stream": stream, "batch": {"records": records}})
+        answer = link.ask("publish", {"stream": stream, "batch": {"records": records}})
+        assert "publish_ok" in answer, answer
 
 
 def payloads(node: Node, stream: str) -> list[str]:
@@ -109,6 +111,24 @@ def test_dead_letters_go_even_if_their_group_is_deleted(node: Node) -> None:
     assert (payloads(node, "work-dead"), data(node, "dlq ls work new")) == ([], [])
 
 
+def test_many_timers_and_dead_letters_take_several_pages(node: Node) -> None:
+    ctl(node, "stream ensure paged --timers")
+    ctl(node, "group ensure paged g --dlq paged-dead")
+    publish(node, "paged", *["ann"] * 12000, "bob")
+    ctl(node, "consume paged --group g --reject --count 12001 --idle 2s")
+    wait_for(lambda: data(node, "stream info paged-dead")["records"] == 12001)
+    link = Link(node, "")
+    for first in range(0, 9000, 1000):
+        records = [{"key": f"t{i}", "timer": {"after_ms": 10**9, "key": "ann" if i % 2 else "bob"}}
+                   for i in range(first, first + 1000)]
+        request = {"stream": "paged", "op": "SET", "batch": {"records": records}}
+        assert "timers_ok" in link.ask("timers", request)
+    assert erase(node, "paged", "--key ann")["removed"] >= 12000 + 4500
+    assert payloads(node, "paged") == payloads(node, "paged-dead") == ["bob"]
+    assert timers(node, "paged") == sorted(f"t{i}" for i in range(0, 9000, 2))
+    assert [letter["offset"] for letter in data(node, "dlq ls paged g")] == [12001]
+
+
 def test_a_key_is_erased_in_all_partitions(node: Node) -> None:
     ctl(node, "stream ensure topic --partitions 3")
     for partition in range(3):
@@ -165,21 +185,26 @@ def test_runs_that_wait_for_a_full_stream_are_erased_when_it_has_taken_them(node
     assert payloads(node, "full") == []
 
 
-def test_outputs_that_wait_for_a_full_table_are_erased_when_it_has_taken_them(node: Node) -> None:
+def test_an_erasure_by_key_is_refused_while_outputs_wait_for_the_stream(node: Node) -> None:
     ctl(node, "stream ensure source")
-    ctl(node, "stream ensure target --table --max-records 1 --refuse-when-full")
-    publish(node, "source", "bob")
-    publish(node, "target", "ann")
-    pipe = node.command("pipe", "source", "--to", "target", "--group", "g")
-    with subprocess.Popen(pipe, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as piping:
-        try:
-            wait_for(lambda: any(waiting["error"] for waiting
-                                 in data(node, "stream info source").get("outbox", [])))
-            ctl(node, "erasure status")  # raftd then has fresh reports
-            assert erase(node, "target", "--key ann --key bob")["removed"] == 2
-        finally:
-            piping.kill()
-    assert payloads(node, "target") == []
+    ctl(node, "stream ensure target --dedup optional --dedup-max-ids 1000 --dedup-shrink false")
+    publish(node, "source", "ann")
+    link = Link(node, "")
+    records = [{"id": str(number), "key": "old"} for number in range(1000)]
+    assert "publish_ok" in link.ask("publish", {"stream": "target", "batch": {"records": records}})
+    consumer = Consumer(node, "source", "g", transactional=True)
+    consumer.grant(1)
+    consumer.take(1)
+    output = {"stream": "target", "batch": {"records": {"id": "new", "key": "ann"}}}
+    consumer.link.send("txn", {"ranges": {"first": 1, "last": 1}, "outputs": output}, 1, 99)
+    wait_for(lambda: "DEDUP_FULL" in ctl(node, "stream info source"))
+    newest = data(node, "erasure status")["newest"]  # raftd then has fresh reports
+    error = decode("Error", link.ask("erase", {"stream": "target", "keys": "ann"})["error"])
+    assert ERRORS[error["code"]] == "TIMEOUT" and b"wait for this stream" in error["detail"], error
+    wait_for(lambda: data(node, "erasure status")["newest"] > newest)
+    assert erase(node, "target", "--offsets 1")["removed"] == 1
+    ctl(node, "stream set target dedup.max_ids=2000")
+    assert erase(node, "target", "--key ann")["removed"] == 1
 
 
 def test_http_and_jetstream_begin_erasures(node: Node) -> None:

@@ -32,6 +32,8 @@ static struct catalog *catalog_with_jobs(void)
                                          WITH_MESSAGE(stream, stream_spec, .timers = true)});
     ensure(catalog,
            (struct ensure_view){.kind = RAILGUN__KIND__KIND_STREAM, .name = span_of("other")});
+    ensure(catalog,
+           (struct ensure_view){.kind = RAILGUN__KIND__KIND_STREAM, .name = span_of("dead")});
     ensure(catalog, (struct ensure_view){
                         .kind = RAILGUN__KIND__KIND_GROUP,
                         .name = span_of("jobs"),
