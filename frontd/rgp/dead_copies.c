@@ -131,7 +131,9 @@ static void ask_letters(struct removal *self, uint64_t from)
     struct range next;
     LOCAL_BUF(body);
     if (!ranges_find_from(self->originals, from, &next)) {
-        self->removed = max_u64(self->removed, ranges_total(self->letters));
+        if (!self->has_paused) { /* an earlier answer has counted their records */
+            self->removed = max_u64(self->removed, ranges_total(self->letters));
+        }
         errand_then(&self->errand, remove_some);
         return;
     }
@@ -383,10 +385,11 @@ void removal_run(struct removal *self, struct span fields, errand_step_fn *then)
     buf_set(&self->request, fields);
     VIEW_WRITE(&self->request, remove, .stream = buf_span(&self->stream),
                .stream_id = uuid_span(&self->stream_id), .resume = buf_span(&self->resume));
-    if (self->copies_at != 0) {
+    self->has_paused = self->copies_at != 0;
+    if (self->has_paused) {
         choose_offsets(self);
     }
-    errand_then(&self->errand, self->copies_at != 0 ? resume_group : remove_records);
+    errand_then(&self->errand, self->has_paused ? resume_group : remove_records);
 }
 
 void removal_init(struct removal *self, const struct catalog_stream *stream)

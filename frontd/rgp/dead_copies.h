@@ -27,6 +27,7 @@ struct removal {
     uint64_t copies_at; /* in its dead-letter stream; 0: the search has not paused */
     /* Private: */
     errand_step_fn *then;
+    bool has_paused;       /* this run continues a search for copies */
     struct buf request;    /* the Remove */
     struct ranges *chosen; /* offsets in the stream to which the request may apply */
     uint64_t kept;         /* with `keep`: the matches that are left */
