@@ -131,7 +131,8 @@ static void ask_letters(struct removal *self, uint64_t from)
     struct range next;
     LOCAL_BUF(body);
     if (!ranges_find_from(self->originals, from, &next)) {
-        if (!self->has_paused) { /* an earlier answer has counted their records */
+        /* An earlier answer may have counted the records of these dead letters. */
+        if (!self->has_paused && request_of(self).resume.size == 0) {
             self->removed = max_u64(self->removed, ranges_total(self->letters));
         }
         errand_then(&self->errand, remove_some);

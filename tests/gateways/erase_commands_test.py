@@ -123,7 +123,8 @@ def test_many_timers_and_dead_letters_take_several_pages(node: Node) -> None:
                    for i in range(first, first + 1000)]
         request = {"stream": "paged", "op": "SET", "batch": {"records": records}}
         assert "timers_ok" in link.ask("timers", request)
-    assert erase(node, "paged", "--key ann")["removed"] == 12000 + 4500
+    result = erase(node, "paged", "--key ann")
+    assert result["removed"] == 12000 + 4500, result
     assert payloads(node, "paged") == payloads(node, "paged-dead") == ["bob"]
     assert timers(node, "paged") == sorted(f"t{i}" for i in range(0, 9000, 2))
     assert [letter["offset"] for letter in data(node, "dlq ls paged g")] == [12001]
