@@ -321,7 +321,9 @@ static int read_request(const struct bus_message *message, struct job *job)
     if (job->kind == JOB_LIST || job->kind == JOB_UNCACHE) {
         error = tier_list_view_read(message->meta, &list);
         name = list.prefix;
-        job->cleans = list.clean;
+        job->cleans = !list.clean      ? STORE_CLEANS_NOTHING
+                      : list.clean_all ? STORE_CLEANS_ALL
+                                       : STORE_CLEANS_OLD;
     } else if (job->kind == JOB_GET) {
         struct tier_get_view get;
         error = tier_get_view_read(message->meta, &get);

@@ -32,7 +32,7 @@ struct job {
     char name[STORE_NAME_SIZE];  /* of a list or a JOB_UNCACHE: the prefix */
     char after[STORE_NAME_SIZE]; /* only for a list */
     size_t limit;
-    bool cleans; /* the same */
+    enum store_cleaning cleans; /* the same */
     uint64_t position;
     uint64_t size;
     struct slice content; /* of a JOB_PUT: released with the job */

@@ -404,8 +404,8 @@ struct erase_objects *erase_objects_new(struct logd *logd)
     struct erase_objects *self = OWNER_NEW(logd->owner, struct erase_objects);
     self->logd = logd;
     self->store = shipper_store(logd->shipper);
-    self->listing =
-        (struct listing){.store = self->store, .visit = on_name, .done = on_done, .ud = self};
+    self->listing = (struct listing){
+        .store = self->store, .visit = on_name, .done = on_done, .ud = self, .is_erasing = true};
     self->writing = (struct writing){.store = self->store, .done = on_done, .ud = self};
     self->rewrites = metrics_counter(logd->options.metrics, "railgun_erase_objects_total",
                                      "Objects that were written again without erased records.");

@@ -167,7 +167,7 @@ static void list(struct cleaner *self, bus_done_fn *done)
     folder[0] = self->after[0];
     self->has_more = false;
     if (current(self) == NULL ||
-        store_list(self->store, folder, self->after, LIST_MAX, done, self) != 0) {
+        store_list_to_erase(self->store, folder, self->after, LIST_MAX, done, self) != 0) {
         self->step = IDLE;
     }
 }

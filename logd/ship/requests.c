@@ -47,7 +47,8 @@ static void list_next(struct listing *self)
     char folder[CHUNK_OBJECT_NAME_BYTES];
     (void) snprintf(folder, sizeof(folder), "%s", self->prefix);
     strrchr(folder, '/')[1] = '\0';
-    int error = store_list(self->store, folder, buf_text(&self->after), LIST_MAX, on_names, self);
+    int error = (self->is_erasing ? store_list_to_erase : store_list)(
+        self->store, folder, buf_text(&self->after), LIST_MAX, on_names, self);
     if (error != 0) {
         self->done(self->ud, error);
     }

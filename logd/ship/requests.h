@@ -13,6 +13,7 @@ struct listing {
     void (*visit)(void *ud, struct span name, uint64_t bytes);
     void (*done)(void *ud, int error); /* after an error, names may be missing */
     void *ud;
+    bool is_erasing; /* see store_list_to_erase */
     char prefix[CHUNK_OBJECT_NAME_BYTES];
     struct buf after;
 };

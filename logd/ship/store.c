@@ -251,13 +251,25 @@ int store_get(struct store *self, const char *name, uint64_t position, uint64_t 
     return ask(self, RAILGUN__BUS_TYPE__BUS_TIER_GET, &meta, NULL, done, ud);
 }
 
-int store_list(struct store *self, const char *folder, const char *after, uint32_t limit,
-               bus_done_fn *done, void *ud)
+static int list(struct store *self, const char *folder, const char *after, uint32_t limit,
+                bool cleans_all, bus_done_fn *done, void *ud)
 {
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, tier_list, WITH(prefix, span_of(folder)), WITH(after, span_of(after)),
-               WITH(limit, limit), WITH(clean, store_is_usable(self)));
+               WITH(limit, limit), WITH(clean, store_is_usable(self)), WITH(clean_all, cleans_all));
     return ask(self, RAILGUN__BUS_TYPE__BUS_TIER_LIST, &meta, NULL, done, ud);
+}
+
+int store_list(struct store *self, const char *folder, const char *after, uint32_t limit,
+               bus_done_fn *done, void *ud)
+{
+    return list(self, folder, after, limit, false, done, ud);
+}
+
+int store_list_to_erase(struct store *self, const char *folder, const char *after, uint32_t limit,
+                        bus_done_fn *done, void *ud)
+{
+    return list(self, folder, after, limit, true, done, ud);
 }
 
 int store_remove(struct store *self, const char *name, bus_done_fn *done, void *ud)

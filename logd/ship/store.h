@@ -38,6 +38,10 @@ int store_get(struct store *self, const char *name, uint64_t position, uint64_t 
 /* The names after `after`, which is in `folder`. */
 int store_list(struct store *self, const char *folder, const char *after, uint32_t limit,
                bus_done_fn *done, void *ud);
+/* The same. It also deletes what unfinished uploads have written in the listed folders, because no
+ * list shows those bytes. A running upload begins again. */
+int store_list_to_erase(struct store *self, const char *folder, const char *after, uint32_t limit,
+                        bus_done_fn *done, void *ud);
 int store_remove(struct store *self, const char *name, bus_done_fn *done, void *ud);
 int store_uncache(struct store *self, const char *folder, bus_done_fn *done, void *ud);
 /* Do not wait for the result: an object that stays only wastes space. */

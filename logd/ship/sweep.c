@@ -302,6 +302,7 @@ static void list(struct sweeper *self, const char *folder,
     self->is_busy = true;
     self->listing.visit = visit;
     self->listing.done = done;
+    self->listing.is_erasing = self->is_erasing && strcmp(folder, RECENT_FOLDER) == 0;
     listing_start(&self->listing, folder);
 }
 

@@ -37,7 +37,7 @@ static void fuzz_list(struct span text)
 {
     struct visited visited = {0};
     struct s3_page page = {0};
-    const struct store_query query = {"s/", "s/1", LIMIT, visit, &visited, false};
+    const struct store_query query = {"s/", "s/1", LIMIT, visit, &visited, STORE_CLEANS_NOTHING};
     (void) s3_list_read(text, "root/", &query, &page); /* most texts are no list */
     INVARIANT(visited.count <= LIMIT && visited.count == page.visited);
     s3_page_release(&page);

@@ -120,7 +120,8 @@ static int put_once(struct folder *self, const char *name, struct span content)
     return error;
 }
 
-/* Another thread or node may remove the object's folder while that is still empty. */
+/* Another thread or node may remove the unfinished file, or the object's folder while that is still
+ * empty. */
 static int folder_put(struct store *base, const char *name, struct span content)
 {
     struct folder *self = folder_of(base);
@@ -244,6 +245,11 @@ static void entries_add(struct entries *self, const char *folder, const struct f
     }
 }
 
+static bool is_unfinished(const char *name)
+{
+    return strlen(name) > strlen(UNFINISHED) && str_ends_with(name, UNFINISHED);
+}
+
 /* Delete the file if an interrupted upload has left it. Nobody is writing a file whose last write
  * was UNFINISHED_S ago. Touching the folder `clock_fd` gives the file system's time, so the clocks
  * of the nodes do not matter. Returns whether the file was deleted. */
@@ -251,8 +257,7 @@ static bool clean(int dir_fd, const char *name, int clock_fd)
 {
     struct stat folder;
     struct stat file;
-    return strlen(name) > strlen(UNFINISHED) && str_ends_with(name, UNFINISHED) &&
-           futimens(clock_fd, NULL) == 0 && fstat(clock_fd, &folder) == 0 &&
+    return is_unfinished(name) && futimens(clock_fd, NULL) == 0 && fstat(clock_fd, &folder) == 0 &&
            fstatat(dir_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(file.st_mode) &&
            file.st_mtime + UNFINISHED_S < folder.st_mtime && unlinkat(dir_fd, name, 0) == 0;
 }
@@ -287,14 +292,16 @@ static void tidy(int root_fd, const char *top)
 }
 
 static int entries_read(struct entries *self, struct folder *folder, const char *name,
-                        const char *after, bool cleans)
+                        const char *after, enum store_cleaning cleans)
 {
     struct fs_list list = fs_list_open(AT_FDCWD, STR_FORMAT(PATH_MAX, "%s/%s", folder->path, name));
     if (list.error == ERR_NOT_FOUND && name[0] != '\0') {
         return 0;
     }
     while (fs_list_next(&list)) {
-        if (cleans) {
+        if (cleans == STORE_CLEANS_ALL && is_unfinished(list.name)) {
+            (void) unlinkat(list.fd, list.name, 0); /* its writer may have renamed it */
+        } else if (cleans != STORE_CLEANS_NOTHING) {
             (void) clean(list.fd, list.name, list.fd); /* else it only wastes space */
         }
         entries_add(self, name, &list, after);
@@ -353,7 +360,7 @@ static int folder_list(struct store *base, const struct store_query *query, bool
         return fail(self, root_fd);
     }
     uint64_t now_us = timesource_monotonic_us(timesource_system());
-    if (query->cleans && now_us >= self->tidy_us) {
+    if (query->cleans != STORE_CLEANS_NOTHING && now_us >= self->tidy_us) {
         self->tidy_us = now_us + DAY_S * UINT64_C(1000000);
         tidy(root_fd, "h");
         tidy(root_fd, "r");

@@ -52,13 +52,20 @@ int store_get(struct store *self, const char *name, uint64_t position, uint64_t 
 int store_delete(struct store *self, const char *name);
 
 typedef void store_visit_fn(void *ud, const char *name, uint64_t size);
+/* What a listing deletes in a folder, besides empty folders. */
+enum store_cleaning {
+    STORE_CLEANS_NOTHING,
+    STORE_CLEANS_OLD, /* what interrupted uploads left 5 minutes ago */
+    STORE_CLEANS_ALL, /* the files of all unfinished uploads in the listed folders */
+};
+
 struct store_query {
     const char *prefix; /* "" or a valid name that ends with `/` */
     const char *after;  /* only names after this one, in the order of their bytes */
     size_t limit;       /* at most STORE_LIST_MAX */
     store_visit_fn *visit;
     void *ud;
-    bool cleans; /* delete empty folders, and what interrupted uploads left 5 minutes ago */
+    enum store_cleaning cleans;
 };
 /* Visit names in order. *ret_more: there are more after the last one. After an error some names may
  * have been visited. An object that was just stored or deleted may be listed wrongly. */

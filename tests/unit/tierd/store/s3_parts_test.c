@@ -127,7 +127,7 @@ static void add_name(void *ud, const char *name, uint64_t size)
 
 static int read_list(const char *document, struct buf *names, struct s3_page *page)
 {
-    const struct store_query query = {"s/", "s/1", 2, add_name, names, false};
+    const struct store_query query = {"s/", "s/1", 2, add_name, names, STORE_CLEANS_NOTHING};
     return s3_list_read(span_of(document), "root/", &query, page);
 }
 

@@ -42,7 +42,7 @@ static const char *list(struct store *store, const char *prefix, const char *aft
 {
     static struct buf names;
     bool has_more = false;
-    const struct store_query query = {prefix, after, limit, add_name, &names, false};
+    const struct store_query query = {prefix, after, limit, add_name, &names, STORE_CLEANS_NOTHING};
     buf_reset(&names);
     int error = store_list(store, &query, &has_more);
     ck_assert_msg(error == 0, "%s: %s", err_name(error), store_problem(store));
@@ -201,7 +201,7 @@ TEST(only_old_files_of_interrupted_uploads_are_deleted)
     const char *folder = test_folder();
     struct buf names CLOSED_BY(buf_release) = {0};
     struct store *store CLOSED_BY(store_close) = open_folder(folder);
-    struct store_query query = {"s/01/", "", 10, add_name, &names, false};
+    struct store_query query = {"s/01/", "", 10, add_name, &names, STORE_CLEANS_NOTHING};
     bool has_more = false;
     put(store, ONE, "x");
     ck_assert_int_eq(chdir(folder), 0);
@@ -212,10 +212,13 @@ TEST(only_old_files_of_interrupted_uploads_are_deleted)
     ck_assert_int_eq(utimensat(AT_FDCWD, "s/01", long_ago, 0), 0);
     ck_assert_int_eq(store_list(store, &query, &has_more), 0);
     ck_assert_int_eq(access("s/01/old.tmp", F_OK), 0);
-    query.cleans = true;
+    query.cleans = STORE_CLEANS_OLD;
     ck_assert_int_eq(store_list(store, &query, &has_more), 0);
     ck_assert_int_ne(access("s/01/old.tmp", F_OK), 0);
     ck_assert_int_eq(access("s/01/new.tmp", F_OK), 0);
+    query.cleans = STORE_CLEANS_ALL; /* as an erasure lists */
+    ck_assert_int_eq(store_list(store, &query, &has_more), 0);
+    ck_assert_int_ne(access("s/01/new.tmp", F_OK), 0);
     ck_assert_str_eq(get(store, ONE, 0, 0), "x/1");
 }
 
@@ -225,7 +228,7 @@ TEST(folders_without_objects_are_removed)
     const char *folder = test_folder();
     struct buf names CLOSED_BY(buf_release) = {0};
     struct store *store CLOSED_BY(store_close) = open_folder(folder);
-    const struct store_query query = {"r/", "", 10, add_name, &names, true};
+    const struct store_query query = {"r/", "", 10, add_name, &names, STORE_CLEANS_OLD};
     bool has_more = false;
     put(store, ONE, "x");
     put(store, TWO, "y");
