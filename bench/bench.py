@@ -14,6 +14,7 @@ import batches
 import by_key
 import consensus
 import declarations
+import erasures
 import from_python
 import gateways
 import history
@@ -74,7 +75,8 @@ CLUSTER: Plan = {
 }
 ON_REQUEST: Plan = {"raft": ("The consensus core", consensus.in_memory),
                     "blocked": ("A blocked key", keyed_groups.long_backlog),
-                    "declare": ("Declaring", declarations.on_one_node)}
+                    "declare": ("Declaring", declarations.on_one_node),
+                    "erase": ("Erasing", erasures.on_one_node)}
 
 
 def read_arguments() -> tuple[argparse.Namespace, Plan]:
