@@ -337,10 +337,11 @@ void freshness_put_question(const struct freshness *self, uint64_t revision, str
     }
     VIEW_WRITE(out, log_seen, WITH(users, self->own.users), WITH(since, self->since));
     for (size_t i = 0; i < self->recent_count; i++) {
-        VIEW_WRITE(out, log_seen,
-                   WITH_MESSAGE(changes, log_seen_change,
-                                WITH(log_group, self->recent[i].log_group),
-                                WITH(revision, self->recent[i].revision)));
+        /* Each declaration passes here, so this avoids clearing a view for each change. */
+        size_t begin = pb_begin(out, LOG_SEEN__CHANGES);
+        pb_append_varint(out, LOG_SEEN_CHANGE__LOG_GROUP, self->recent[i].log_group);
+        pb_append_varint(out, LOG_SEEN_CHANGE__REVISION, self->recent[i].revision);
+        pb_end(out, begin);
     }
 }
 
