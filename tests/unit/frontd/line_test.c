@@ -292,41 +292,41 @@ TEST_WITH(client, a_change_of_the_catalogue_outlasts_an_election_and_a_restart)
     expect(client, BODY(DELETE_OK), 1);
 }
 
-static void ensure_stream(struct client *client, uint64_t corr, const char *name)
+static void delete_stream(struct client *client, uint64_t corr, const char *name)
 {
     LOCAL_BUF(body);
-    send_body(client, corr, BODY(ENSURE),
-              VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(name)));
+    send_body(client, corr, BODY(DELETE),
+              VIEW_WRITE(&body, delete, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(name)));
 }
 
 TEST_WITH(client, a_change_of_the_catalogue_waits_for_an_earlier_one_of_the_same_object)
 {
     struct fake *raftd = &client->front->raftd;
     begin(client, CLUSTER_LEVEL_SEVEN);
-    ensure_stream(client, 1, "new");
-    ensure_stream(client, 2, "new");
+    delete_stream(client, 1, "same");
+    delete_stream(client, 2, "same");
     ping(client);
-    answer(raftd, 0, BUS(CATALOG_ENSURE), ERR_TIMEOUT);
-    ck_assert_uint_eq(asked(raftd, 1, BUS(CATALOG_ENSURE)).stamp.number,
+    answer(raftd, 0, BUS(CATALOG_DELETE), ERR_TIMEOUT);
+    ck_assert_uint_eq(asked(raftd, 1, BUS(CATALOG_DELETE)).stamp.number,
                       raftd->asked[0].stamp.number);
-    answer(raftd, 1, BUS(CATALOG_ENSURE), 0);
-    expect(client, BODY(ENSURE_OK), 1);
-    answer(raftd, 2, BUS(CATALOG_ENSURE), 0);
-    expect(client, BODY(ENSURE_OK), 2);
+    answer(raftd, 1, BUS(CATALOG_DELETE), 0);
+    expect(client, BODY(DELETE_OK), 1);
+    answer(raftd, 2, BUS(CATALOG_DELETE), 0);
+    expect(client, BODY(DELETE_OK), 2);
 }
 
 TEST_WITH(client, a_change_of_the_catalogue_is_repeated_after_a_later_one_of_another_object)
 {
     struct fake *raftd = &client->front->raftd;
     begin(client, CLUSTER_LEVEL_SEVEN);
-    ensure_stream(client, 1, "first");
-    ensure_stream(client, 2, "second");
-    (void) asked(raftd, 1, BUS(CATALOG_ENSURE));
-    answer(raftd, 0, BUS(CATALOG_ENSURE), ERR_TIMEOUT);
-    answer(raftd, 1, BUS(CATALOG_ENSURE), 0);
-    expect(client, BODY(ENSURE_OK), 2);
-    answer(raftd, 2, BUS(CATALOG_ENSURE), 0);
-    expect(client, BODY(ENSURE_OK), 1);
+    delete_stream(client, 1, "first");
+    delete_stream(client, 2, "second");
+    (void) asked(raftd, 1, BUS(CATALOG_DELETE));
+    answer(raftd, 0, BUS(CATALOG_DELETE), ERR_TIMEOUT);
+    answer(raftd, 1, BUS(CATALOG_DELETE), 0);
+    expect(client, BODY(DELETE_OK), 2);
+    answer(raftd, 2, BUS(CATALOG_DELETE), 0);
+    expect(client, BODY(DELETE_OK), 1);
 }
 
 TEST_WITH(client, a_superseded_change_is_refused_if_its_client_may_have_given_up)

@@ -197,6 +197,7 @@ TEST_WITH(shipping, deleted_streams_are_deleted_in_the_store)
     snapshot_begin(&node->changes, node->revision, false);
     run_fast(shipping); /* a restart forgets nothing */
     node_run_until(node, is_empty, shipping);
+    ck_assert_uint_ne(shipping->depot.uncaches, 0);
 }
 
 /* --- restored streams --- */

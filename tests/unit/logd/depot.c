@@ -153,6 +153,8 @@ static void on_message(void *ud, struct bus_link *link, struct bus_message *mess
         error = take_get(depot, buf_text(&name), message->meta, &body);
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_TIER_LIST) {
         take_list(depot, message->meta, &meta);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_TIER_UNCACHE) {
+        depot->uncaches++;
     } else {
         ck_assert_int_eq(message->type, RAILGUN__BUS_TYPE__BUS_TIER_DELETE);
         size_t i = find(depot, buf_text(&name));

@@ -16,6 +16,7 @@ struct depot {
     struct depot_object *objects; /* in the order of their names */
     size_t count;
     unsigned puts, gets, deletes;
+    unsigned uncaches;
     unsigned lists, cleans; /* lists that also delete old parts of uploads */
     unsigned sweeps;        /* lists of all objects with recent changes */
     unsigned parts;         /* gets that do not begin with the first byte */
