@@ -8,6 +8,7 @@
 #include "logd/consumers/finished.h"
 #include "logd/consumers/groups.h"
 #include "logd/consumers/queue.h"
+#include "logd/erase/eraser.h"
 #include "logd/keys/key_events.h"
 #include "logd/readers/reader_events.h"
 #include "logd/readers/readers.h"
@@ -70,6 +71,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_settings_sum = groups_settings_sum,
     .outputs_append_info = outputs_append_info,
     .outputs_find_target = outputs_find_target,
+    .eraser_newest = eraser_newest,
     .outputs_why_waiting = outputs_why_waiting,
     .timers_add = timers_add,
     .timers_forget = timers_forget,

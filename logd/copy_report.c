@@ -36,7 +36,7 @@ uint64_t copy_report_write(const struct logd *logd, struct buf *out)
     struct hash64 *all = hash64_new();
     uint64_t highest_ms = 0;
     STREAM_EACH (logd, stream) {
-        if (stream->copy.applied.size == 0 || !stream_is_open(stream) || stream_is_gone(stream)) {
+        if (stream->copy->applied.size == 0 || !stream_is_open(stream) || stream_is_gone(stream)) {
             continue;
         }
         struct copy_info_view info = copy_info(stream);

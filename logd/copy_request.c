@@ -146,7 +146,7 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
         copy_remark(stream, ask->remarks, &info);
     }
     if (ask->asks) {
-        stream->copy.asked_us = stream_wall_us(stream);
+        copy_to_change(stream)->asked_us = stream_wall_us(stream);
     } else if (stream->spec.has_mirror) { /* remarks alone are no report */
         info.state_us =
             ask->has_remarks && !ask->has_problem ? info.state_us : stream_wall_us(stream);

@@ -185,7 +185,7 @@ static int append_part(struct reading *self)
         cursor->removed = self->mark.removed != self->known.removed;
         cursor->groups = self->mark.groups;
         VIEW_WRITE(self->state, source_state, .mark_view = &self->mark,
-                   .erasure = stream->erasure.begun);
+                   .erasure = stream->logd->listeners->eraser_newest(stream));
     }
     self->has_news = cursor->removed != 0 || self->ask->after.size != 0;
     if (cursor->removed != 0) {

@@ -110,6 +110,11 @@ void eraser_take_stream(struct eraser *self, uint64_t log_group, const struct uu
     wanted_take_stream(self->wanted, log_group, id, number);
 }
 
+uint64_t eraser_newest(const struct stream *stream)
+{
+    return wanted_of(stream->logd->eraser->wanted, stream);
+}
+
 void eraser_take_nodes(struct eraser *self, struct span table)
 {
     wanted_take_nodes(self->wanted, table);

@@ -9,6 +9,7 @@
 
 struct eraser;
 struct logd;
+struct stream;
 
 struct eraser *eraser_new(struct logd *logd);
 
@@ -17,6 +18,9 @@ void eraser_take_stream(struct eraser *self, uint64_t log_group, const struct uu
                         uint64_t number);
 /* The catalogue has this ClusterTable. */
 void eraser_take_nodes(struct eraser *self, struct span table);
+/* The number of the stream's newest erasure, which may not have begun yet; 0: it never had one. Its
+ * records are removed already. */
+uint64_t eraser_newest(const struct stream *stream);
 /* Call it at the end of each turn. */
 void eraser_turn(struct eraser *self);
 /* Append the fields `erased` and `erasure_left` of a DaemonReport. */

@@ -205,7 +205,8 @@ static void info_put_count(struct buf *item, struct logd *logd,
                                                       item);
     } else if (question->for_mirror) {
         const uint64_t parts[] = {stream->applied_index, stream->first_offset, info_records(stream),
-                                  logd->listeners->groups_settings_sum(stream->groups)};
+                                  logd->listeners->groups_settings_sum(stream->groups),
+                                  logd->listeners->eraser_newest(stream)};
         logd->listeners->groups_append_freeze(stream->groups, item);
         VIEW_WRITE(item, list_item, .activity = hash_bytes(span_make(parts, sizeof(parts)), 0));
     } else {
@@ -217,7 +218,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
         }
         timers_append_state(stream, LIST_ITEM__TIMERS, item);
         copy_append_info(stream, LIST_ITEM__COPY, item);
-        if (stream->copy.applied.size != 0) {
+        if (stream->copy->applied.size != 0) {
             pb_append_varint(item, LIST_ITEM__LEADER,
                              max_u64(bus_own_node(logd->bus), CLUSTER_FOUNDER));
         }

@@ -151,7 +151,7 @@ struct stream {
     struct waits restores;     /* the same for restores and copies */
     struct list removes;       /* see remove_request.h */
 
-    struct copy copy;
+    const struct copy *copy;
     struct removal removal;
     struct erasure erasure;
     struct producer_txns txns;

@@ -281,7 +281,7 @@ void stream_recover_clock(struct stream *self, bool is_steady_lost)
         return;
     }
     uint64_t ts_us = max_u64(self->ts_us, last.last_ts_us);
-    if (self->copy.applied.size != 0) { /* it may be the time of a former source */
+    if (self->copy->applied.size != 0) { /* it may be the time of a former source */
         ts_us = min_u64(ts_us, stream_wall_us(self));
     }
     uint64_t term = log->is_known ? last.term : max_u64(log->term, last.term);

@@ -95,7 +95,7 @@ static void stream_make_ids(struct stream *self, const struct ids_spec *spec)
         .extents = &self->extents,
     };
     self->ids = ids_new(self->logd->ids, &of);
-    ids_import_salt(self->ids, copy_info_view(buf_span(&self->copy.applied)).ids, false);
+    ids_import_salt(self->ids, copy_info_view(buf_span(&self->copy->applied)).ids, false);
     ids_configure(self->ids, spec);
 }
 
@@ -133,8 +133,9 @@ void stream_take_id(struct stream *self, const struct uuid *id)
 
 static void stream_take_role(struct stream *self, bool is_copy)
 {
-    if (is_copy && self->copy.applied.size == 0) {
-        VIEW_WRITE(&self->copy.applied, copy_info, .now_us = logd_now(self->logd).real_us);
+    if (is_copy && self->copy->applied.size == 0) {
+        VIEW_WRITE(&copy_to_change(self)->applied, copy_info,
+                   .now_us = logd_now(self->logd).real_us);
     }
     if (is_copy) {
         self->is_copy = true;

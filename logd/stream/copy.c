@@ -6,10 +6,32 @@
 #include "common/wire/mirror.h"
 #include "logd/stream/body.h"
 
+const struct copy COPY_NONE = {0};
+
+struct copy *copy_to_change(struct stream *stream)
+{
+    if (stream->copy == &COPY_NONE) {
+        stream->copy = MEM_NEW(struct copy);
+    }
+    return (struct copy *) (uintptr_t) stream->copy; /* NOLINT(performance-no-int-to-ptr) */
+}
+
+void copy_release(struct stream *stream)
+{
+    if (stream->copy != &COPY_NONE) {
+        struct copy *self = copy_to_change(stream);
+        buf_release(&self->applied);
+        buf_release(&self->remarks);
+        buf_release(&self->proposed);
+        mem_free(self);
+        stream->copy = &COPY_NONE;
+    }
+}
+
 static bool may_log_remarks(const struct stream *stream)
 {
     return !journal_is_full(stream->logd->journal) ||
-           loop_now_ms(stream->logd->loop) - stream->copy.logged_ms >= COPY_TIMES_MS;
+           loop_now_ms(stream->logd->loop) - stream->copy->logged_ms >= COPY_TIMES_MS;
 }
 
 static void set_remarks(struct copy *self, struct span remarks, bool are_logged)
@@ -22,14 +44,14 @@ static void set_remarks(struct copy *self, struct span remarks, bool are_logged)
 
 struct copy_info_view copy_info(const struct stream *stream)
 {
-    struct copy_info_view info = copy_info_view(buf_span(&stream->copy.applied));
+    struct copy_info_view info = copy_info_view(buf_span(&stream->copy->applied));
     uint64_t since_us = info.complete_us != 0 ? info.complete_us : info.now_us;
     info.now_us = stream_wall_us(stream);
     info.problem = info.orphaned ? span_of("") : info.problem;
-    info.asked_us = stream->copy.asked_us;
+    info.asked_us = stream->copy->asked_us;
     info.has_remarks_sum = true; /* with a wrong one, the copier sends them again */
     info.remarks_sum =
-        stream->copy.remarks_sum + (stream->copy.are_remarks_unlogged && may_log_remarks(stream));
+        stream->copy->remarks_sum + (stream->copy->are_remarks_unlogged && may_log_remarks(stream));
     if (stream->is_copy) { /* a clock that was set back must not hide the lag */
         since_us = info.orphaned ? info.now_us : since_us;
         info.lag_ms = (uint64_t) imaxabs((int64_t) (info.now_us - since_us)) / 1000 + 1;
@@ -44,7 +66,7 @@ struct copy_info_view copy_info(const struct stream *stream)
 static void append_info(const struct stream *stream, uint32_t field, struct span remarks,
                         struct buf *out)
 {
-    if (stream->copy.applied.size != 0) {
+    if (stream->copy->applied.size != 0) {
         struct copy_info_view info = copy_info(stream);
         info.remarks = remarks;
         size_t begin = pb_begin(out, field);
@@ -60,12 +82,12 @@ void copy_append_info(const struct stream *stream, uint32_t field, struct buf *o
 
 void copy_append_remarked(const struct stream *stream, uint32_t field, struct buf *out)
 {
-    append_info(stream, field, buf_span(&stream->copy.remarks), out);
+    append_info(stream, field, buf_span(&stream->copy->remarks), out);
 }
 
 struct copy_info_view copy_latest(const struct stream *stream)
 {
-    const struct copy *self = &stream->copy;
+    const struct copy *self = stream->copy;
     return copy_info_view(
         buf_span(self->index > stream->applied_index ? &self->proposed : &self->applied));
 }
@@ -73,24 +95,27 @@ struct copy_info_view copy_latest(const struct stream *stream)
 void copy_apply(struct stream *stream, struct span info)
 {
     struct copy_info_view fields = copy_info_view(info);
-    buf_reset(&stream->copy.applied);
-    pb_append_without(&stream->copy.applied, info, COPY_INFO__REMARKS);
+    struct copy *self = copy_to_change(stream);
+    buf_reset(&self->applied);
+    pb_append_without(&self->applied, info, COPY_INFO__REMARKS);
     if (fields.has_remarks) {
-        set_remarks(&stream->copy, fields.remarks, true);
+        set_remarks(self, fields.remarks, true);
     }
 }
 
 struct span copy_save(const struct stream *stream, struct buf *room)
 {
-    buf_set(room, buf_span(&stream->copy.applied));
-    VIEW_WRITE(room, copy_info, .remarks = buf_span(&stream->copy.remarks));
+    buf_set(room, buf_span(&stream->copy->applied));
+    VIEW_WRITE(room, copy_info, .remarks = buf_span(&stream->copy->remarks));
     return buf_span(room);
 }
 
 void copy_load(struct stream *stream, struct span saved)
 {
-    set_remarks(&stream->copy, span_of(""), true);
-    copy_apply(stream, saved);
+    if (saved.size != 0 || stream->copy != &COPY_NONE) {
+        set_remarks(copy_to_change(stream), span_of(""), true);
+        copy_apply(stream, saved);
+    }
 }
 
 void copy_remark(struct stream *stream, struct span remarks, struct copy_info_view *info)
@@ -99,13 +124,13 @@ void copy_remark(struct stream *stream, struct span remarks, struct copy_info_vi
         info->has_remarks = true;
         info->remarks = remarks;
     } else {
-        set_remarks(&stream->copy, remarks, false);
+        set_remarks(copy_to_change(stream), remarks, false);
     }
 }
 
 int copy_propose(struct stream *stream, const struct copy_info_view *info)
 {
-    struct copy *self = &stream->copy;
+    struct copy *self = copy_to_change(stream);
     struct copy_info_view old = copy_latest(stream);
     uint64_t now_ms = loop_now_ms(stream->logd->loop);
     LOCAL_BUF(bytes);

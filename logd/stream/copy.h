@@ -22,6 +22,12 @@ struct copy {
     uint64_t asked_us;         /* only in the leader's memory */
 };
 
+/* Few streams are copies. All others share this empty state, to save memory. */
+extern const struct copy COPY_NONE;
+/* The stream's own state. */
+struct copy *copy_to_change(struct stream *stream);
+void copy_release(struct stream *stream);
+
 /* What is durable, for clients. Borrowed until the next change. */
 struct copy_info_view copy_info(const struct stream *stream);
 /* Append it as this field, unless the stream was never a copy. */

@@ -112,7 +112,7 @@ bool erasure_awaits_copier(const struct stream *stream, uint64_t since_ms)
     size_t count;
     const struct erasure_copier *copiers = copiers_of(stream, &count);
     for (size_t i = 0; i < count; i++) {
-        if (copiers[i].erased != stream->erasure.begun && copiers[i].heard_ms >= since_ms) {
+        if (copiers[i].erased < stream->erasure.begun && copiers[i].heard_ms >= since_ms) {
             return true;
         }
     }

@@ -41,7 +41,9 @@ void stream_lead(struct stream *self, uint64_t term)
     self->next_proposed = self->next_offset;
     self->state_proposed = 0;
     self->trim_index = 0;
-    self->copy.index = 0;
+    if (self->copy->index != 0) {
+        copy_to_change(self)->index = 0;
+    }
     if (self->spec.table) {
         logd_mark_dirty(self->logd, self); /* its turn begins the scan */
     }

@@ -83,6 +83,7 @@ struct stream_listeners {
     bool (*outputs_find_target)(struct stream *stream, struct span name, uint64_t *log_group,
                                 struct uuid *ret_id);
     const char *(*outputs_why_waiting)(const struct stream *stream);
+    uint64_t (*eraser_newest)(const struct stream *stream);
     bool (*timers_add)(struct stream *stream, const struct batch_record *record, uint64_t offset);
     void (*timers_forget)(struct stream *stream);
 };

@@ -45,7 +45,7 @@ uint64_t segments_cut(struct stream *stream, uint64_t cut)
 uint64_t segments_tombstone_wait_ms(const struct stream *stream)
 {
     uint64_t dirty_ms = 0;
-    if (stream->copy.applied.size == 0) {
+    if (stream->copy->applied.size == 0) {
         return 0;
     }
     struct span note =

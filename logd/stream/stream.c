@@ -28,6 +28,7 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     self->first_offset = 1;
     self->next_offset = 1;
     self->next_proposed = 1;
+    self->copy = &COPY_NONE;
     stream_status_init(&self->status);
     list_init(&self->config_link);
     list_init(&self->publishes);
@@ -87,9 +88,7 @@ static void stream_release(struct stream *stream)
     buf_release(&stream->config);
     buf_release(&stream->wanted);
     buf_release(&stream->fence);
-    buf_release(&stream->copy.applied);
-    buf_release(&stream->copy.remarks);
-    buf_release(&stream->copy.proposed);
+    copy_release(stream);
     buf_release(&stream->last_id);
     buf_release(&stream->erasure.copiers);
     timeline_release(&stream->timeline);
