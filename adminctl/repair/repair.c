@@ -226,6 +226,18 @@ static void describe_pushes(const struct repair *self, const Railgun__ReplicaRep
     }
 }
 
+/* Only the user knows the keys of an erasure. */
+static void describe_erasure(const struct repair *self, const Railgun__ReplicaReport *report)
+{
+    const Railgun__CatalogStream *stream = self->stream->stream;
+    if (strcmp(self->source, "replica") == 0 && stream != NULL &&
+        stream->erasure > report->erasure) {
+        ctl_note("stream '%s' in namespace '%s': the replica is older than an erasure, so a repair "
+                 "may bring erased records back. Then repeat `adminctl stream erase`",
+                 self->name, self->namespace_);
+    }
+}
+
 static void describe_store_loss(const struct repair *self, const Railgun__RepairOk *store)
 {
     const Railgun__ReplicaReport *lost = store->n_replicas != 0 ? store->replicas[0] : NULL;
@@ -494,6 +506,7 @@ static void begin_with(struct repair *self, struct census *census,
     describe(self, &round->diagnosis, &choice, store != NULL ? store->store : NULL);
     describe_loss(self, census, &round->diagnosis, &choice, store != NULL ? store->store : NULL);
     describe_pushes(self, choice.report);
+    describe_erasure(self, choice.report);
     if (store != NULL) {
         describe_store_loss(self, store);
     }

@@ -118,7 +118,8 @@ static void put_log(struct buf *out, const struct stream *stream)
     VIEW_WRITE(
         out, replica_report, WITH(term, replica_term(stream->replica)), WITH(last_term, end.term),
         WITH(last_index, end.index > stream->applied_index ? end.index : stream->applied_index),
-        WITH(busy, end.is_busy), WITH(alone, !replica_is_member(stream->replica)));
+        WITH(busy, end.is_busy), WITH(alone, !replica_is_member(stream->replica)),
+        .erasure = stream->erasure.begun);
     put_voters(out, REPLICA_REPORT__VOTERS, &members, RAFT_VOTER);
     put_voters(out, REPLICA_REPORT__OLD_VOTERS, &members, RAFT_OLD);
 }

@@ -96,6 +96,28 @@ TEST_WITHIN(chunks_beyond_the_end_of_a_repaired_log_hide_no_new_records, 120)
     cluster_close(&cluster);
 }
 
+TEST_WITHIN(a_repair_says_that_an_old_copy_has_erased_records, 120)
+{
+    struct cluster cluster;
+    cluster_open_healthy(&cluster, 1);
+    OK(&cluster, 0, "for s in s other; do $A stream ensure $s; seq 3 | $A pub $s; done");
+    cluster_down(&cluster, 0);
+    cluster_copy_disk(&cluster, 0, "data/logd");
+    up(&cluster, 0);
+    OK(&cluster, 0, "$A stream erase s --offsets 2 --wait --yes s");
+    cluster_down(&cluster, 0);
+    cluster_restore_disk(&cluster, 0, "data/logd");
+    OK(&cluster, 0, "$A node restored $D/data/logd");
+    up(&cluster, 0);
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A stream repair --all") == PLANNED, LONG));
+    SAID(&cluster, err, "'s' in namespace 'default': the replica is older than an erasure");
+    ck_assert_ptr_null(strstr(buf_text(&cluster.said.err), "'other' in namespace 'default': the"));
+    OK(&cluster, 0,
+       "$A stream repair --all --accept-loss; $A stream erase s --offsets 2 --wait --yes s;"
+       "$A read s | cmp - <(seq 1 2 3)");
+    cluster_close(&cluster);
+}
+
 TEST_WITHIN(a_stream_of_a_lone_node_waits_for_its_disk_until_it_is_repaired, 120)
 {
     struct cluster cluster;
