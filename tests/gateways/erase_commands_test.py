@@ -68,8 +68,9 @@ def test_wrong_choices_remove_nothing(node: Node) -> None:
     ctl(node, "stream erase b --key x", 2)
     ctl(node, "stream erase missing --yes missing", 3)
     link = Link(node, "")
-    wrong: dict[str, Any]
-    for wrong in {"filter": ""}, {"keys": [""]}, {"keys": "x", "all": 1}, {"all": 1, "resume": "x"}:
+    wrongs: list[dict[str, Any]] = [
+        {"filter": ""}, {"keys": [""]}, {"keys": "x", "all": 1}, {"all": 1, "resume": "x"}]
+    for wrong in wrongs:
         error = decode("Error", link.ask("erase", {"stream": "b", **wrong})["error"])
         assert ERRORS[error["code"]] == "BAD_REQUEST", wrong
     assert payloads(node, "b") == ["x"]

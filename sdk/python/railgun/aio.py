@@ -257,7 +257,7 @@ class Stream:
 
         `wait`: returns when the bytes are gone. Raises the error TIMEOUT if that is overdue."""
         session = self._session
-        what = {"filter": filter, **bounds_of(offsets)}
+        what: dict[str, object] = {"filter": filter, **bounds_of(offsets)}
         removed, number = await session.call(_native.erase, session.link, self.name, key, what,
                                              wait)
         while wait and not await session.call(_native.is_erased, session.link, self.name, number):
