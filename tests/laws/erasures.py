@@ -147,16 +147,17 @@ class Erasure:
         return [at for at in records if records[at].get("key") == customer.key]
 
     def shred(self) -> bool:
-        """Return whether it is done. Deleting a stream leaves its copy, so both sites do it."""
+        """Return whether it is done. Otherwise the mirror's site shreds its copy itself."""
         command, is_done = "stream delete shredded --shred --yes shredded".split(), True
         try:
             self.world.node.adminctl(*command)
         except Unsure:
             is_done = False
-        self.mirror.adminctl(*command)
         require("shredded" not in maintenance.names(self.world), "a shredded stream is listed")
         if is_done:
             self.check_files(marked.SHRED)
+        else:
+            self.mirror.adminctl(*command)
         return is_done
 
     def delete_through_jetstream(self) -> None:

@@ -103,6 +103,10 @@ def live(world: World, draws: dict[str, Settings]) -> None:
         raise_the_level(world)
         later.judge(world, due, "cluster upgrade")
         queues.judge(world, sent, "cluster upgrade")
+    use_all(world, 1, uses.erase_a_key)
+    with world.checking(Law.ERASED, "the erasures end"):
+        world.skip(900)  # no client has asked the nodes to hurry
+        maintenance.succeed(world.node, "erasure", "status", "--wait")
     pass_days(world, 4)
     use_all(world, 1, uses.finish_all_jobs)
     pass_days(world, 10)

@@ -332,8 +332,19 @@ def erase(turn: Turn, key: str) -> None:
     view.timers = {name: timer for name, timer in view.timers.items() if timer[1] != key}
     is_linked = any(group.spec.get("dlq.stream") == letters for group in view.groups.values())
     if is_linked and (target := turn.world.subjects.get(letters)):
-        records = target.view.records
-        target.view.records = {at: r for at, r in records.items() if r.get("key") != key}
+        for at in [at for at, letter in target.view.records.items() if letter.get("key") == key]:
+            headers = {h["name"]: h["value"] for h in target.view.records.pop(at)["headers"]}
+            if group := view.groups.get(headers["rg-dlq-group"]):
+                group.dead.discard(int(headers["rg-dlq-offset"]))
+
+
+def erase_a_key(turn: Turn) -> None:
+    """Choose a key that the stream has."""
+    view = turn.view
+    keys = [record["key"] for record in view.records.values()]
+    key = turn.dice.choice(keys + [key for _, key in view.timers.values()] or [turn.key()])
+    erase(turn, key)
+    view.records = {at: record for at, record in view.records.items() if record["key"] != key}
 
 
 @use(Law.SUCCESS)
