@@ -87,7 +87,7 @@ class Erasure:
         self.writer.write_plain()
         numbers = {each.number for each in self.writer.customers if each.stream == "plain"}
         self.seal()
-        self.writer.write_all()
+        self.writer.write_plain()
         self.seal()
         maintenance.ship(world)
         world.machine.env[HISTORY_LOCAL] = "1"
@@ -135,7 +135,10 @@ class Erasure:
         maintenance.copy_all(world.node, self.mirror)
         for node in world.node, self.mirror:
             node.insist("cluster", "set", "--erase-within", ERASE_WITHIN)
-        self.writer.write_all()
+        self.writer.write_all()  # into chunks on the disks
+        self.seal()
+        maintenance.ship(world)
+        self.writer.write_all()  # into the journal
         eventually(self.note_contents)
         succeed(self.mirror, "mirror", "verify", "other")
         eventually(self.check_that_marks_are_found)
