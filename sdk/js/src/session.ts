@@ -469,11 +469,21 @@ export class Session {
         if (!mayRepeat && isChange) throw error;
         const isLate = this.clock.now + pauseMs + 500 + 2 * marginMs >= deadline;
         if (!mayRepeat || isLate) throw unknown ?? error;
-        this.#pausing++;
-        await Promise.all([this.clock.sleep(pauseMs), this.clock.backOff(attempt, 500)]);
-        this.#pausing--;
+        await Promise.all([this.pause(pauseMs), this.#stayFor(this.clock.backOff(attempt, 500))]);
       }
     }
+  }
+
+  /** Sleeps within a call that the program awaits. The process stays alive meanwhile. */
+  pause(ms: number): Promise<void> {
+    return this.#stayFor(this.clock.sleep(ms));
+  }
+
+  async #stayFor(sleep: Promise<void>): Promise<void> {
+    this.#pausing++;
+    this.clock.wake();
+    await sleep;
+    this.#pausing--;
   }
 
   // --- closing ---

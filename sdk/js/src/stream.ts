@@ -471,7 +471,7 @@ export class Stream {
       if (left?.length && Date.now() * 1000 > dueUs) {
         throw new RailgunError(Code.TIMEOUT, "the erasure is overdue: see adminctl erasure status");
       }
-      await this.#session.clock.sleep(500);
+      await this.#session.pause(500);
     }
   }
 

@@ -34,6 +34,14 @@ async function nextOf(stream) {
 /** @param {number} ms */
 const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
+test("the process stays until an awaited erasure is done", async (t) => {
+  const { stream } = await filled(t, 1);
+  const child = program(t, node.address,
+    `console.log(await client.stream("${stream.name}").erase({ offsets: [1], wait: true }));`);
+  assert.equal(await child.line(), "1");
+  await child.succeeds();
+});
+
 test("a program that does not close ends when its work is done, also with TLS", async (t) => {
   const { stream } = await filled(t, 0);
   const file = `${node.folder}/token`;
