@@ -41,20 +41,36 @@ static int path_match(const char *pattern, struct span path, struct buf *params)
     return *pattern == 0 && path.size == 0;
 }
 
+/* Refuse a parameter that would be ignored: an unknown one, or one that is in `seen` already. */
+static bool check_param(struct web_client *self, struct span name, struct buf *seen)
+{
+    const char *known = self->now.route->query;
+    if (!text_is_among(name, known) && !text_is_among(name, "namespace ticket")) {
+        web_fail(&self->call, ERR_BAD_REQUEST,
+                 STR_FORMAT(256, "unknown parameter %s; known: %s", STR_ESCAPE(64, name),
+                            known != NULL ? known : "namespace"));
+        return false;
+    }
+    if (text_is_among(name, buf_text(seen))) {
+        web_fail(&self->call, ERR_BAD_REQUEST,
+                 STR_FORMAT(128, "the parameter %s may be given only once", STR_ESCAPE(64, name)));
+        return false;
+    }
+    buf_append(seen, name);
+    buf_append_byte(seen, ' ');
+    return true;
+}
+
 static bool read_params(struct web_client *self, struct span path, struct span query)
 {
     const struct web_route *route = self->now.route;
     bool is_good = path_match(route->path, path, &self->params) == 1;
+    LOCAL_BUF(seen); /* names, each with a space after it */
     while (is_good && query.size != 0 &&
            (self->foreign != NULL || (route->flags & WEB_PUBLIC) == 0)) {
         struct span value = str_take(&query, '&');
         struct span name = str_take(&value, '=');
-        if (self->foreign == NULL && name.size != 0 && !text_is_among(name, route->query) &&
-            !text_is_among(name, "namespace ticket")) {
-            const char *detail =
-                STR_FORMAT(256, "unknown parameter %s; known: %s", STR_ESCAPE(64, name),
-                           route->query != NULL ? route->query : "namespace");
-            web_fail(&self->call, ERR_BAD_REQUEST, detail);
+        if (self->foreign == NULL && name.size != 0 && !check_param(self, name, &seen)) {
             return false;
         }
         is_good = web_decode(&self->params, name, true) && web_decode(&self->params, value, true);
