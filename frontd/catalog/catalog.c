@@ -238,6 +238,7 @@ static void stream_name(struct catalog *self, struct stream *stream)
         [STREAMS_OF_MIRRORS] = lives && stream->view.is_mirror,
         [STREAMS_OF_TRANSACTIONS] = lives && span_is(stream->view.name, KAFKA_TXN_TABLE),
         [STREAMS_WITH_EPOCHS] = lives && stream_spec_view(stream->view.spec).epochs_above != 0,
+        [STREAMS_WITH_ORIGINS] = lives && stream->view.origins.size != 0,
     };
     for (unsigned i = 0; i < STREAM_KINDS; i++) {
         if (is_of_kind[i]) {

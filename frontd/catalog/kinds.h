@@ -11,6 +11,7 @@ enum stream_kind {
     STREAMS_OF_MIRRORS,      /* each stands for a mirror */
     STREAMS_OF_TRANSACTIONS, /* they have the name of Kafka's table of transactions */
     STREAMS_WITH_EPOCHS,     /* they have `epochs_above` */
+    STREAMS_WITH_ORIGINS,    /* they may have dead letters of former groups */
     STREAM_KINDS,
 };
 

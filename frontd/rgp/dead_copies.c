@@ -6,16 +6,22 @@
 #include "common/base/minmax.h"
 #include "common/base/ranges.h"
 #include "common/base/str.h"
+#include "common/gateways/origins.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
 #include "frontd/catalog/catalog.h"
+#include "frontd/catalog/kinds.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
 enum { RANGES_AT_ONCE = 4000 }; /* a frame may have 4,096 repeated elements */
+
+/* In `group`, this byte and a stream's name stand for the turn of a former dead-letter stream. No
+ * group has such a name. */
+enum { FORMER_MARK = '/' };
 
 static errand_step_fn next_group;
 
@@ -76,6 +82,48 @@ static const struct catalog_group *group_after(struct session *session, struct s
         after = group->name;
     }
     return NULL;
+}
+
+/* Does a present group of the stream send its dead letters to `dlq`? */
+static bool is_present_dlq(struct session *session, struct span stream, struct span dlq)
+{
+    struct span used;
+    const struct catalog_group *group = group_after(session, stream, span_of(""), &used);
+    while (group != NULL && !span_equal(used, dlq)) {
+        group = group_after(session, stream, group->name, &used);
+    }
+    return group != NULL;
+}
+
+/* Returns the next name after `after` of a stream that may have dead letters from former groups of
+ * `stream`; empty: there is none. */
+static struct span former_dlq_after(struct session *session, struct span stream, struct span after)
+{
+    struct span next = {0};
+    size_t cursor = 0;
+    for (const struct catalog_stream *dlq;
+         (dlq = catalog_walk_kind(session->frontd->catalog, STREAMS_WITH_ORIGINS, &cursor)) !=
+         NULL;) {
+        if (span_equal(dlq->namespace_, session->namespace_) && dlq->name.data[0] != '_' &&
+            span_compare(dlq->name, after) > 0 &&
+            (next.size == 0 || span_compare(dlq->name, next) < 0) &&
+            origins_have(dlq->origins, stream)) {
+            next = dlq->name;
+        }
+    }
+    return next;
+}
+
+bool dead_copies_may_be_left(struct session *session, struct span stream)
+{
+    return former_dlq_after(session, stream, span_of("")).size != 0;
+}
+
+/* Returns the former dead-letter stream whose turn it is; empty: it is a group's turn. */
+static struct span former_turn(const struct removal *self)
+{
+    struct span turn = buf_span(&self->group);
+    return turn.size != 0 && turn.data[0] == FORMER_MARK ? span_after(turn, 1) : span_of("");
 }
 
 static void finish(struct removal *self)
@@ -213,7 +261,7 @@ static bool has_our_id(const struct removal *self, const struct batch_record *co
  * dead-letter stream? No group's turn would find such a copy. */
 static bool is_orphan(const struct removal *self, const struct batch_record *copy, struct span by)
 {
-    const struct catalog_group *group = find_group(self, by);
+    const struct catalog_group *group = self->is_gone ? NULL : find_group(self, by);
     return has_our_id(self, copy) &&
            (group == NULL || !span_equal(dlq_of(group), buf_span(&self->dlq)));
 }
@@ -221,7 +269,8 @@ static bool is_orphan(const struct removal *self, const struct batch_record *cop
 /* The whole dead-letter stream is searched. */
 static void end_search(struct removal *self)
 {
-    if (request_of(self).ranges.count != 0) { /* also dead letters whose copy is elsewhere */
+    /* By offsets, a group also drops dead letters whose copy is elsewhere. */
+    if (request_of(self).ranges.count != 0 && former_turn(self).size == 0) {
         RANGE_EACH (run, self->chosen) {
             ranges_set(self->originals, run.first, run.last, 0);
         }
@@ -246,7 +295,7 @@ static void on_copies(struct errand *errand)
         if (!ranges_find(self->chosen, original, &(struct range){0})) {
             continue;
         }
-        if (!span_equal(group, buf_span(&self->group))) {
+        if (former_turn(self).size != 0 || !span_equal(group, buf_span(&self->group))) {
             if (is_orphan(self, &copy, group)) {
                 ranges_set(self->copies, at, at, 0);
             }
@@ -306,16 +355,41 @@ static void search_group(struct removal *self, struct span group, struct span dl
     }
 }
 
+/* Search the next former dead-letter stream that no present group's turn has searched. */
+static void next_former_dlq(struct removal *self)
+{
+    struct session *session = self->errand.session;
+    struct span stream = buf_span(&self->stream);
+    struct span dlq = former_turn(self);
+    do {
+        dlq = former_dlq_after(session, stream, dlq);
+    } while (dlq.size != 0 && !self->is_gone && is_present_dlq(session, stream, dlq));
+    if (dlq.size == 0) {
+        finish(self);
+        return;
+    }
+    LOCAL_BUF(turn);
+    buf_append_byte(&turn, FORMER_MARK);
+    buf_append(&turn, dlq);
+    search_group(self, buf_span(&turn), dlq, 0);
+}
+
 static void next_group(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
+    if (self->copies_at != 0) {
+        finish(self);
+        return;
+    }
     struct span dlq;
     const struct catalog_group *group =
-        group_after(errand->session, buf_span(&self->stream), buf_span(&self->group), &dlq);
-    if (group == NULL || self->copies_at != 0) {
-        finish(self);
-    } else {
+        self->is_gone || former_turn(self).size != 0
+            ? NULL
+            : group_after(errand->session, buf_span(&self->stream), buf_span(&self->group), &dlq);
+    if (group != NULL) {
         search_group(self, group->name, dlq, 0);
+    } else {
+        next_former_dlq(self);
     }
 }
 
@@ -323,13 +397,24 @@ static void next_group(struct errand *errand)
 static void resume_group(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
-    const struct catalog_group *group = find_group(self, buf_span(&self->group));
+    LOCAL_BUF(turn);
+    buf_set(&turn, buf_span(&self->group));
+    struct span former = former_turn(self);
+    const struct catalog_group *group =
+        self->is_gone || former.size != 0 ? NULL : find_group(self, buf_span(&turn));
     if (group != NULL && dlq_of(group).size != 0) {
         search_group(self, group->name, dlq_of(group), self->copies_at);
-    } else {
-        self->copies_at = 0;
-        next_group(errand);
+        return;
     }
+    /* `resume` comes from the client, so the name must be checked again. */
+    const struct catalog_stream *dlq =
+        former.size != 0 ? session_stream(errand->session, former) : NULL;
+    if (dlq != NULL && origins_have(dlq->origins, buf_span(&self->stream))) {
+        search_group(self, buf_span(&turn), dlq->name, self->copies_at);
+        return;
+    }
+    self->copies_at = 0;
+    next_group(errand);
 }
 
 /* The request's ranges must be valid. */
@@ -387,21 +472,23 @@ void removal_run(struct removal *self, struct span fields, errand_step_fn *then)
     VIEW_WRITE(&self->request, remove, .stream = buf_span(&self->stream),
                .stream_id = uuid_span(&self->stream_id), .resume = buf_span(&self->resume));
     self->has_paused = self->copies_at != 0;
-    if (self->has_paused) {
+    if (self->has_paused || self->is_gone) {
         choose_offsets(self);
     }
-    errand_then(&self->errand, self->has_paused ? resume_group : remove_records);
+    errand_then(&self->errand, self->has_paused ? resume_group
+                               : self->is_gone  ? next_group
+                                                : remove_records);
 }
 
-void removal_init(struct removal *self, const struct catalog_stream *stream)
+void removal_init(struct removal *self, struct span stream, struct uuid id)
 {
-    *self = (struct removal){.stream_id = stream->id,
+    *self = (struct removal){.stream_id = id,
                              .chosen = ranges_new(),
                              .found = ranges_new(),
                              .originals = ranges_new(),
                              .copies = ranges_new(),
                              .letters = ranges_new()};
-    buf_set(&self->stream, stream->name);
+    buf_set(&self->stream, stream);
 }
 
 void removal_release(struct errand *errand)
@@ -438,11 +525,12 @@ int dead_copies_take(struct session *session, const struct frame_view *view)
         return 0;
     }
     const struct catalog_stream *stream = session_stream(session, request.stream);
-    if (stream == NULL || group_after(session, stream->name, span_of(""), &dlq) == NULL) {
+    if (stream == NULL || (group_after(session, stream->name, span_of(""), &dlq) == NULL &&
+                           !dead_copies_may_be_left(session, stream->name))) {
         return 0;
     }
     struct removal *self = MEM_NEW(struct removal);
-    removal_init(self, stream);
+    removal_init(self, stream->name, stream->id);
     self->then = answer_remove;
     buf_set(&self->request, view->body);
     int result = errand_begin(&self->errand, session, view, remove_records, removal_release);

@@ -3,15 +3,19 @@
  *
  * An errand first removes the records, so that none of them can become a dead letter afterwards.
  * Then, for each group, it removes the copies from the dead-letter stream, and last drops the dead
- * letters from the group's list. In this order, a repeated request finds each copy that is left. */
+ * letters from the group's list. In this order, a repeated request finds each copy that is left.
+ * At the end, it searches the former dead-letter streams, whose origins name the stream. */
 #ifndef FRONTD_RGP_DEAD_COPIES_H
 #define FRONTD_RGP_DEAD_COPIES_H
 
 #include "frontd/rgp/errand.h"
 
-/* Take a Remove whose stream has groups with dead letters. Returns a frame result; 0: the usual
- * handler must take the frame. */
+/* Take a Remove whose stream has or had groups with dead letters. Returns a frame result; 0: the
+ * usual handler must take the frame. */
 int dead_copies_take(struct session *session, const struct frame_view *view);
+
+/* May some stream have dead letters from former groups of this one, which may be deleted? */
+bool dead_copies_may_be_left(struct session *session, struct span stream);
 
 /* The rest is for errands that remove records as one of their steps. */
 struct removal {
@@ -19,6 +23,7 @@ struct removal {
     struct buf stream;
     struct uuid stream_id;
     bool is_for_erasure; /* the client's rights are checked, and its request is audited */
+    bool is_gone;        /* the stream is deleted for good: only its dead letters are removed */
     uint64_t until_ms;   /* the search for copies pauses at this time; 0: never */
     uint64_t removed;    /* the count of records, or of one group's dead letters if higher */
     /* Where the next removal_run with the same selector goes on. All are empty at the end. */
@@ -39,7 +44,7 @@ struct removal {
 };
 
 /* `self` is zeroed. */
-void removal_init(struct removal *self, const struct catalog_stream *stream);
+void removal_init(struct removal *self, struct span stream, struct uuid id);
 errand_step_fn removal_release;
 /* As a step: send a Remove with these fields, remove the dead letters, and then run `then`. After
  * an error, it answers the client instead. */

@@ -37,9 +37,9 @@ enum {
 };
 
 struct erasing {
-    struct removal removal; /* begins with the errand */
-    struct erase_choice *choice;
-    struct buf table; /* the name of the stream's table of timers; empty: it has none */
+    struct removal removal;      /* begins with the errand */
+    struct erase_choice *choice; /* NULL: the stream is deleted for good */
+    struct buf table;            /* the name of the stream's table of timers; empty: it has none */
     bool hurries;
     uint64_t removed; /* by this request */
     enum stage stage;
@@ -240,7 +240,7 @@ static void on_records_removed(struct errand *errand)
 {
     struct erasing *self = erasing_of(errand);
     self->removed += self->removal.removed;
-    if (erase_choice_is_all(self->choice)) {
+    if (self->removal.is_gone || erase_choice_is_all(self->choice)) {
         if (removal_is_complete(&self->removal)) {
             enter(self, STAGE_CATALOG);
         }
@@ -270,6 +270,10 @@ static void remove_records(struct erasing *self)
 {
     struct errand *errand = &self->removal.errand;
     LOCAL_BUF(selector);
+    if (self->removal.is_gone) {
+        removal_run(&self->removal, span_of(""), on_records_removed);
+        return;
+    }
     if (!erase_choice_is_all(self->choice)) {
         buf_append(&selector, erase_choice_selector(self->choice, self->at));
     } else if (self->at != 0) {
@@ -312,7 +316,7 @@ static void begin_erasure(struct erasing *self)
     LOCAL_BUF(body);
     VIEW_WRITE(&body, erase, .stream = buf_span(&self->removal.stream),
                .stream_id = uuid_span(&self->removal.stream_id), .hurries = self->hurries,
-               .all = erase_choice_is_by_content(self->choice));
+               .all = !self->removal.is_gone && erase_choice_is_by_content(self->choice));
     errand_ask_as_server(&self->removal.errand, BODY(ERASE), buf_span(&body));
     errand_then(&self->removal.errand, on_begun);
 }
@@ -380,11 +384,45 @@ static void release(struct errand *errand)
 {
     struct erasing *self = erasing_of(errand);
     removal_release(errand);
-    erase_choice_destroy(&self->choice);
+    if (self->choice != NULL) {
+        erase_choice_destroy(&self->choice);
+    }
     buf_release(&self->table);
 }
 
+/* `stream` is NULL if it is deleted for good; the request then has its ID. */
 static int begin_errand(struct session *session, const struct frame_view *view,
+                        const struct erase_view *ask, const struct catalog_stream *stream)
+{
+    struct erasing *self = MEM_NEW(struct erasing);
+    if (stream != NULL) {
+        removal_init(&self->removal, stream->name, stream->id);
+        self->choice = erase_choice_new(ask);
+        const struct catalog_stream *table = timer_tables_find(session->frontd->catalog, stream);
+        if (table != NULL && erase_choice_is_by_content(self->choice)) {
+            buf_set(&self->table, table->name);
+        }
+    } else {
+        struct uuid id = {{0}};
+        (void) uuid_from_bytes(ask->stream_id, &id); /* the caller has checked its size */
+        removal_init(&self->removal, ask->stream, id);
+        self->removal.is_gone = true;
+    }
+    self->removal.is_for_erasure = true;
+    self->removal.until_ms = loop_now_ms(session->frontd->loop) + WORK_MS;
+    self->hurries = ask->hurries;
+    int result = ask->resume.size == 0 || take_resume(self, ask->resume)
+                     ? errand_begin(&self->removal.errand, session, view, take_step, release)
+                     : frame_refuse(session, view, ERR_BAD_REQUEST,
+                                    "resume: not from an answer about this stream");
+    if (result != 0) {
+        release(&self->removal.errand);
+        mem_free(self);
+    }
+    return result;
+}
+
+static int erase_chosen(struct session *session, const struct frame_view *view,
                         const struct erase_view *ask)
 {
     const struct catalog_stream *stream = NULL;
@@ -395,28 +433,28 @@ static int begin_errand(struct session *session, const struct frame_view *view,
     }
     /* Timers and dead letters may have been turned on at another node. */
     result = frame_await_leader(session, view);
-    if (result != 0) {
-        return result;
+    return result != 0 ? result : begin_errand(session, view, ask, stream);
+}
+
+/* After a repair, a stream has two IDs. */
+static bool has_id(const struct catalog_stream *stream, struct span id)
+{
+    return span_equal(id, uuid_span(&stream->id)) ||
+           span_equal(id, catalog_stream_view(stream->message).stream_id);
+}
+
+/* Does no stream have this ID, not even one that can be undeleted? */
+static bool is_gone(const struct catalog *catalog, struct span id)
+{
+    const struct catalog_stream *stream;
+    bool is_found = false;
+    for (size_t at = 0; !is_found && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+        is_found = has_id(stream, id);
     }
-    struct erasing *self = MEM_NEW(struct erasing);
-    removal_init(&self->removal, stream);
-    self->removal.is_for_erasure = true;
-    self->removal.until_ms = loop_now_ms(session->frontd->loop) + WORK_MS;
-    self->choice = erase_choice_new(ask);
-    self->hurries = ask->hurries;
-    const struct catalog_stream *table = timer_tables_find(session->frontd->catalog, stream);
-    if (table != NULL && erase_choice_is_by_content(self->choice)) {
-        buf_set(&self->table, table->name);
+    for (size_t at = 0; !is_found && (stream = catalog_next_deleted(catalog, &at)) != NULL;) {
+        is_found = has_id(stream, id);
     }
-    result = ask->resume.size == 0 || take_resume(self, ask->resume)
-                 ? errand_begin(&self->removal.errand, session, view, take_step, release)
-                 : frame_refuse(session, view, ERR_BAD_REQUEST,
-                                "resume: not from an answer about this stream");
-    if (result != 0) {
-        release(&self->removal.errand);
-        mem_free(self);
-    }
-    return result;
+    return !is_found;
 }
 
 int handle_erase(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
@@ -433,7 +471,17 @@ int handle_erase(struct session *self, const struct frame_view *view, const Rail
                            : frame_refuse(self, view, ERR_UNSUPPORTED, "an erasure " NEEDS_UPGRADE);
     }
     if (erase_choice_is_given(&ask) && !self->is_own_frame) {
-        return begin_errand(self, view, &ask);
+        return erase_chosen(self, view, &ask);
+    }
+    const struct catalog *catalog = self->frontd->catalog;
+    if (ask.stream_id.size == sizeof(struct uuid) && !self->is_own_frame) {
+        int result = frame_await_leader(self, view); /* the stream may have been deleted just now */
+        if (result != 0) {
+            return result;
+        }
+        if (dead_copies_may_be_left(self, ask.stream) && is_gone(catalog, ask.stream_id)) {
+            return begin_errand(self, view, &ask, NULL);
+        }
     }
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, catalog_erase, WITH(namespace_, self->namespace_), .by_content = ask.all,
@@ -456,6 +504,17 @@ static struct span name_to_show(const struct request *request, struct span key)
     return is_here && span_equal(name, buf_span(&request->keep)) ? name : span_of("");
 }
 
+/* Does the answer have this node's place without a stream's name already? */
+static bool has_unnamed(struct span answer, const struct erasure_rest_view *wanted)
+{
+    VIEW_EACH (erasure_rest, rest, erasures_ok_view(answer).left) {
+        if (rest.stream.size == 0 && rest.node == wanted->node && rest.place == wanted->place) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* `keep` has the stream that the client has named. */
 static void on_erasures(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply)
@@ -467,9 +526,12 @@ static void on_erasures(struct request *request, enum bus_outcome outcome,
     LOCAL_BUF(body);
     pb_append_without(&body, reply->meta, ERASURES_OK__LEFT);
     VIEW_EACH (erasure_rest, rest, erasures_ok_view(reply->meta).left) {
-        VIEW_WRITE(&body, erasures_ok,
-                   WITH_MESSAGE(left, erasure_rest, .node = rest.node, WITH(place, rest.place),
-                                .stream = name_to_show(request, rest.stream)));
+        struct span name = name_to_show(request, rest.stream);
+        if (name.size != 0 || !has_unnamed(buf_span(&body), &rest)) {
+            VIEW_WRITE(&body, erasures_ok,
+                       WITH_MESSAGE(left, erasure_rest, .node = rest.node, WITH(place, rest.place),
+                                    .stream = name));
+        }
     }
     session_answer(request, BODY(ERASURES_OK), buf_span(&body));
 }

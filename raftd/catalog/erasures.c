@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/gateways/origins.h"
 #include "common/wire/message.h"
 
 /* After a repair, clients know a stream by another ID than the nodes do. */
@@ -80,6 +81,18 @@ static void mark_with_copies(const struct catalog *self, struct catalog_stream *
     }
 }
 
+/* Mark the streams that may have dead letters of former groups, or of a deleted stream. */
+static void mark_former_dlqs(const struct catalog *self, const Railgun__CatalogErase *message)
+{
+    HASH64_EACH (struct catalog_stream, stream, self->streams_by_group) {
+        if (stream->origins.size != 0 && stream->deleted_us == 0 &&
+            span_is(catalog_stream_namespace(stream), message->namespace_) &&
+            origins_have(buf_span(&stream->origins), span_of(message->erase->stream))) {
+            mark(self, stream);
+        }
+    }
+}
+
 int catalog_apply_erase(struct catalog *self, const Railgun__CatalogErase *message, uint64_t now_us,
                         struct catalog_outcome *outcome)
 {
@@ -102,6 +115,7 @@ int catalog_apply_erase(struct catalog *self, const Railgun__CatalogErase *messa
     if (stream != NULL) {
         mark_with_copies(self, stream);
     }
+    mark_former_dlqs(self, message);
     catalog_tell_mode(self);
     return 0;
 }

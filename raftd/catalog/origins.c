@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/gateways/origins.h"
 #include "raftd/catalog/private.h"
 
 enum { ORIGINS_BYTES_MAX = 16 << 10 };
@@ -15,14 +16,11 @@ enum { ORIGINS_BYTES_MAX = 16 << 10 };
 /* A partition counts as its topic. */
 static void add_name(struct buf *origins, struct span name)
 {
+    if (origins_have(buf_span(origins), name)) {
+        return;
+    }
     struct span topic;
     (void) kafka_partition_of(name, &topic); /* any partition */
-    for (struct span rest = buf_span(origins); rest.size != 0;) {
-        struct span known = str_take(&rest, ' ');
-        if (span_equal(known, topic) || span_is(known, "#")) {
-            return;
-        }
-    }
     buf_append(origins, topic);
     buf_append_byte(origins, ' ');
     if (origins->size > ORIGINS_BYTES_MAX) {
