@@ -147,6 +147,13 @@ static bool source_may_keep(const struct copy *self)
            stream_spec_view(buf_span(&self->attempt.info.spec)).retention != 0;
 }
 
+/* An erasure may begin only when the copy has removed its records: those below `removed_end`. */
+static int put_last_part(struct copy *self, struct buf *part, uint64_t removed_end)
+{
+    int result = put_part(self, part, self->attempt.state_sight.stamp_us);
+    return result == 0 ? erasure_begin(self, removed_end) : result;
+}
+
 int put_state(struct copy *self, bool removes)
 {
     const struct attempt *attempt = &self->attempt;
@@ -173,8 +180,7 @@ int put_state(struct copy *self, bool removes)
     VIEW_WRITE(&part, source_state, .first_offset = removes ? min_u64(state->first, end) : 0,
                .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above,
                .timer_mark = buf_span(&state->timer_mark));
-    result = result == 0 ? put_part(self, &part, attempt->state_sight.stamp_us) : result;
-    result = result == 0 ? erasure_begin(self, removes ? end : 0) : result;
+    result = result == 0 ? put_last_part(self, &part, removes ? end : 0) : result;
     /* A promotion waits for the next frozen state, or for ten still seconds. */
     self->attempt.may_rest = is_whole && attempt->refused.size == 0 && !source_may_keep(self) &&
                              !self->attempt.erasure.is_refused &&
