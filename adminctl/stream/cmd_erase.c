@@ -1,24 +1,22 @@
 /* stream erase, erasure status: destroy the bytes of records, and show how far that is. Must never
  * print a key. */
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/wire/erasure_places.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/node_conf.h"
 #include "adminctl/base/partitions.h"
-#include "adminctl/records/lines.h"
 #include "adminctl/stream/erasure.h"
 
-enum { KEYS_AT_ONCE = 4000, KEY_BYTES_AT_ONCE = 256 << 10 };
-#define OVERDUE "the erasure is overdue, and goes on"
+enum { KEYS_AT_ONCE = 4000, KEY_BYTES_AT_ONCE = 256 << 10, KEYS_FILE_MAX = 256 << 20 };
 
 static struct option_texts given_keys;
 static const char *given_keys_from;
@@ -52,40 +50,57 @@ static int add_key(struct span key)
     return 0;
 }
 
-static int add_lines(int fd)
+/* Why the line may differ from the key that the user means; NULL: it is clear. A guess would miss
+ * the records, or erase others. */
+static const char *line_problem(struct span line)
 {
-    struct lines lines;
-    struct span line;
-    int result = 0;
-    int outcome = 0;
-    size_t size_before = keys.size;
-    lines_init(&lines, fd);
-    lines.is_text = true;
-    while (result == 0 && (outcome = lines_next(&lines, &line)) == 1) {
-        line.size -= line.size != 0 && line.data[line.size - 1] == '\r';
-        result = line.size != 0 ? add_key(line) : 0;
+    if (!text_is_utf8(line)) {
+        return TEXT_NOT_UTF8;
     }
-    lines_release(&lines);
-    if (result == 0 && outcome != 0) {
-        return ctl_refuse(outcome, "cannot read '%s': %s", given_keys_from, err_text(outcome));
+    if (line.size > KEY_READ_SIZE_MAX) {
+        return "a key has at most 4,096 bytes";
     }
-    return result == 0 && keys.size == size_before
-               ? ctl_usage("stream erase: '%s' has no keys", given_keys_from)
-               : result;
+    if (span_find(line, '\r') != line.size) {
+        return "it has a carriage return inside";
+    }
+    if (memmem(line.data, line.size, "\xef\xbb\xbf", 3) != NULL) {
+        return "it has a byte order mark, as in files that were joined";
+    }
+    if (text_trim(line).size != line.size) {
+        return "it begins or ends with a blank";
+    }
+    bool is_quoted = (line.data[0] == '"' || line.data[0] == '\'') && line.size > 1 &&
+                     line.data[line.size - 1] == line.data[0];
+    return is_quoted ? "it is in quotes" : NULL;
 }
 
 static int add_file(void)
 {
-    if (strcmp(given_keys_from, "-") == 0) {
-        return add_lines(STDIN_FILENO);
+    const char *name = strcmp(given_keys_from, "-") == 0 ? "standard input" : given_keys_from;
+    LOCAL_BUF(file);
+    int error = node_conf_load(given_keys_from, KEYS_FILE_MAX, &file);
+    if (error != 0) {
+        return ctl_refuse(ERR_IO, "cannot read %s: %s", name, strerror(error));
     }
-    int fd = open(given_keys_from, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return ctl_refuse(ERR_IO, "cannot read '%s': %s", given_keys_from, strerror(errno));
+    struct span rest = text_skip_bom(buf_span(&file));
+    char line_end = span_find(rest, '\n') != rest.size ? '\n' : '\r';
+    size_t size_before = keys.size;
+    for (unsigned number = 1; rest.size != 0; number++) {
+        struct span line = str_take(&rest, line_end);
+        line.size -= line.size != 0 && line.data[line.size - 1] == '\r';
+        if (line.size == 0) {
+            continue;
+        }
+        const char *problem = line_problem(line);
+        if (problem != NULL) {
+            return ctl_refuse(ERR_USAGE,
+                              "%s, line %u: %s. Nothing is erased. Mend the line; or, if the key "
+                              "really has these bytes, give the key with --key",
+                              name, number, problem);
+        }
+        pb_append_bytes(&keys, ERASE__KEYS, line);
     }
-    int result = add_lines(fd);
-    (void) close(fd); /* it was only read */
-    return result;
+    return keys.size == size_before ? ctl_usage("stream erase: %s has no keys", name) : 0;
 }
 
 static int check_erase(struct ctl *ctl)
@@ -154,15 +169,36 @@ static int begin(struct ctl *ctl, const char *address, struct erased *sum)
     return ask_explain(ctl, error, refusal, ctl->what);
 }
 
+/* That is no failure, because a repeated command finds nothing. */
+static void note_no_match(const char *stream)
+{
+    ctl_note("no record matches: either the records were removed before, or their keys differ");
+    if (span_begins_with(span_of(stream), span_of("KV_"))) {
+        ctl_note("the keys in a JetStream bucket's stream are like '$KV.%s.KEY'",
+                 stream + strlen("KV_"));
+    }
+}
+
+static int refuse_unfinished(const Railgun__ErasuresOk *state)
+{
+    return erasure_refuse(state, erasure_is_overdue(state)
+                                     ? "the erasure is overdue, and goes on"
+                                     : "the erasure is not done yet, and goes on");
+}
+
 static int stream_erase(struct ctl *ctl)
 {
     const char *address = ctl->partitions->is_whole ? ctl->partitions->topic : CURRENT_ADDRESS(ctl);
     struct erased sum = {0};
     LOCAL_MESSAGE(Railgun__ErasuresOk, state);
+    bool is_by_key = keys.size != 0 || given_filter != NULL;
     int result = begin(ctl, address, &sum);
     buf_release(&keys);
     if (result != 0) {
         return result;
+    }
+    if (is_by_key && sum.removed == 0) {
+        note_no_match(ctl->arguments[0]);
     }
     result = given_wait
                  ? erasure_wait(ctl, (struct erasure_wait){address, .number = sum.number}, &state)
@@ -182,14 +218,15 @@ static int stream_erase(struct ctl *ctl)
     }
     context_report(out, ctl);
     result = report_end(&out);
-    return given_wait && !is_done ? erasure_refuse(state, OVERDUE) : result;
+    return given_wait && !is_done ? refuse_unfinished(state) : result;
 }
 
 /* --- erasure status --- */
 
 static const struct option_spec erasure_status_specs[] = {
     {"wait", 0, OPTION_FLAG, &given_wait, NULL,
-     "wait until the erasures so far are done; fail if they are overdue"},
+     "wait until the erasures so far are done; fail after --timeout, if that is given, or else "
+     "when they are overdue, but not within a minute"},
 };
 
 static int show_state(const struct ctl *ctl, const Railgun__ErasuresOk *state)
@@ -233,7 +270,7 @@ static int erasure_status(struct ctl *ctl)
         return result;
     }
     result = show_state(ctl, state);
-    return result == 0 && given_wait && state->done < wait.number ? erasure_refuse(state, OVERDUE)
+    return result == 0 && given_wait && state->done < wait.number ? refuse_unfinished(state)
                                                                   : result;
 }
 

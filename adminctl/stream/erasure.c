@@ -10,13 +10,18 @@
 #include "common/base/err.h"
 #include "common/wire/erasure_places.h"
 
+#include "adminctl/base/options.h"
+
 enum {
     OUTPUTS_WAIT_MS = 15000,
     OUTPUTS_AGAIN_MS = 1000,
     LOOK_FIRST_MS = 100,
     LOOK_MS = 1000,
-    SILENT_MS = 30000, /* for so long, the catalogue may lack a leader during a wait */
-    DOWN_MS = 5000,    /* a node may miss a few questions without being down */
+    SILENT_MS = 30000,   /* for so long, the catalogue may lack a leader during a wait */
+    DOWN_MS = 5000,      /* a node may miss a few questions without being down */
+    WAIT_MIN_MS = 60000, /* also for an erasure that is overdue already */
+    TELL_FIRST_MS = 3000,
+    TELL_MS = 10000,
     NAMED_MAX = 8,
 };
 
@@ -84,7 +89,10 @@ int erasure_refuse(const Railgun__ErasuresOk *state, const char *what)
 {
     LOCAL_BUF(left);
     put_left(state, &left);
-    return ctl_refuse(ERR_TIMEOUT, "%s. Left: %s. To wait again: adminctl erasure status --wait",
+    buf_append_text(&left, left.size == 0 ? "the catalogue's confirmation" : "");
+    return ctl_refuse(ERR_TIMEOUT,
+                      "%s. Left: %s. docs/operate/erase.md has the remedies. To wait longer: "
+                      "adminctl erasure status --wait --timeout 1h",
                       what, buf_text(&left));
 }
 
@@ -122,19 +130,38 @@ int erasure_ask(struct ctl *ctl, const char *stream, Railgun__ErasuresOk **ret_s
     return ask_until(ctl, stream, 0, ret_state);
 }
 
-static void tell_change(const Railgun__ErasuresOk *state, struct buf *told)
+/* Print what is left if that has changed, but not before *next_ms. */
+static void tell_change(const Railgun__ErasuresOk *state, struct buf *told, uint64_t *next_ms)
 {
     LOCAL_BUF(left);
     put_left(state, &left);
-    if (left.size != 0 && !span_equal(buf_span(&left), buf_span(told))) {
+    if (ctl_now_ms() >= *next_ms && left.size != 0 &&
+        !span_equal(buf_span(&left), buf_span(told))) {
         ctl_note("left: %s", buf_text(&left));
         buf_set(told, buf_span(&left));
+        *next_ms = ctl_now_ms() + TELL_MS;
     }
+}
+
+static bool is_wait_over(const struct ctl *ctl, struct erasure_wait wait, uint64_t began_ms,
+                         const Railgun__ErasuresOk *state)
+{
+    if (wait.until_ms != 0) {
+        return ctl_now_ms() >= wait.until_ms;
+    }
+    if (!wait.skips_down && options_has(span_of("timeout"))) {
+        return ctl_now_ms() >= began_ms + ctl->timeout_ms;
+    }
+    /* With nothing left, the catalogue is about to store that the erasure is done. */
+    return ctl_now_ms() >= began_ms + WAIT_MIN_MS && state->n_left != 0 &&
+           erasure_is_overdue(state);
 }
 
 int erasure_wait(struct ctl *ctl, struct erasure_wait wait, Railgun__ErasuresOk **ret_state)
 {
     LOCAL_BUF(told);
+    const uint64_t began_ms = ctl_now_ms();
+    uint64_t tell_ms = began_ms + TELL_FIRST_MS;
     uint64_t working_ms = ctl_now_ms(); /* when a node that answers last had work left */
     for (uint64_t pause_ms = LOOK_FIRST_MS;;
          pause_ms = backoff_next(pause_ms, LOOK_FIRST_MS, LOOK_MS)) {
@@ -145,10 +172,7 @@ int erasure_wait(struct ctl *ctl, struct erasure_wait wait, Railgun__ErasuresOk 
         const Railgun__ErasuresOk *state = *ret_state;
         wait.number = wait.number != 0 ? wait.number : state->newest;
         working_ms = waits_only_for_down_nodes(state) ? working_ms : ctl_now_ms();
-        /* With nothing left, the catalogue is about to store that the erasure is done. */
-        bool is_late = wait.until_ms != 0 ? ctl_now_ms() >= wait.until_ms
-                                          : state->n_left != 0 && erasure_is_overdue(state);
-        if (state->done >= wait.number || is_late ||
+        if (state->done >= wait.number || is_wait_over(ctl, wait, began_ms, state) ||
             (wait.skips_down && ctl_now_ms() >= working_ms + DOWN_MS)) {
             return 0;
         }
@@ -157,7 +181,7 @@ int erasure_wait(struct ctl *ctl, struct erasure_wait wait, Railgun__ErasuresOk 
             return ctl_refuse(ERR_DIFFERS, "the catalogue was recovered, and has lost this "
                                            "erasure: repeat the command");
         }
-        tell_change(state, &told);
+        tell_change(state, &told, &tell_ms);
         SCAN_FREE(ret_state);
         (void) poll(NULL, 0, (int) pause_ms);
     }

@@ -18,10 +18,11 @@ struct erasure_wait {
     const char *stream; /* for the user's rights; NULL: an operator asks about all streams */
     uint64_t number;    /* 0: the newest erasure, as of the first answer */
     bool skips_down;    /* also end when only nodes that do not answer are left */
-    uint64_t until_ms;  /* end at this time of ctl_now_ms; 0: when it is overdue */
+    uint64_t until_ms;  /* end at this time of ctl_now_ms; 0: see erasure_wait */
 };
-/* Wait until the erasure is done or overdue, and print what is left whenever that changes. Returns
- * 0 and the last state (free it), or an exit code after printing the error. */
+/* Wait until the erasure is done, and now and then print what is left. Give up after --timeout,
+ * unless `skips_down` is set; else when the erasure is overdue, but not within a minute. Returns 0
+ * and the last state (free it), or an exit code after printing the error. */
 int erasure_wait(struct ctl *ctl, struct erasure_wait wait, Railgun__ErasuresOk **ret_state);
 /* Ask once. Returns like erasure_wait. */
 int erasure_ask(struct ctl *ctl, const char *stream, Railgun__ErasuresOk **ret_state);

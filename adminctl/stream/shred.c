@@ -2,6 +2,8 @@
  * while a node or the store may have records of the stream, unless it has said so. */
 #include "adminctl/stream/shred.h"
 
+#include <stdio.h>
+
 #include "common/base/err.h"
 #include "common/base/hint.h"
 #include "common/base/mem.h"
@@ -23,6 +25,8 @@ struct family {
     struct uuid ids[FAMILY_MAX];
     size_t count;
     bool can_erase; /* it exists, and a Delete of it would not be refused */
+    bool has_timers;
+    bool is_filled; /* by a mirror or a restore, so it refuses an Erase */
     bool is_deleted;
 };
 
@@ -34,6 +38,8 @@ struct shred {
     bool has_erasures;   /* false: the cluster is below level 7 */
     bool is_unavailable; /* an Erase has waited in vain, so no further one is tried */
     bool mirror_is_late;
+    bool was_deleted; /* a stream was deleted before, so it cannot tell its mirrors */
+    char untold[256]; /* why a stream that exists could not tell its mirrors; "": all could */
     struct erased erased;
 };
 
@@ -128,6 +134,11 @@ static int check_cluster(struct shred *self, struct ctl *ctl)
     return self->has_store || !self->has_erasures ? store_require(ctl, NULL) : 0;
 }
 
+static void note_untold(struct shred *self, const char *stream, const char *reason)
+{
+    (void) snprintf(self->untold, sizeof(self->untold), "'%s': %s", stream, reason);
+}
+
 static int describe_one(struct ctl *ctl)
 {
     struct family *family = current_family(running, ctl);
@@ -138,11 +149,11 @@ static int describe_one(struct ctl *ctl)
                                  .name = borrowed(ctl->arguments[0])};
     int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
     if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) {
+        running->was_deleted = true;
         return 0;
     }
     if (error != 0 && !running->has_store && error != ERR_DENIED) {
-        ctl_note("the dead letters and mirrors of '%s' keep its records: it does not answer",
-                 request.name);
+        note_untold(running, request.name, "it does not answer");
         return 0;
     }
     if (error != 0) {
@@ -160,6 +171,8 @@ static int describe_one(struct ctl *ctl)
     family->can_erase = (!running->find_id(ctl, &id) || uuid_equal(&id, &family->stream)) &&
                         info->spec != NULL && info->spec->timers_of == NULL &&
                         strcmp(request.name, AMQP_RELAY_STREAM) != 0;
+    family->has_timers = family->can_erase && info->spec->timers;
+    family->is_filled = family->can_erase && (info->spec->restoring || info->spec->copy_of != NULL);
     bool is_closed = running->has_store && info->spec != NULL && info->spec->restoring;
     int result = is_closed ? add_relatives(ctl, family) : 0;
     if (result == 0 && is_closed && family->count > 1) {
@@ -170,6 +183,18 @@ static int describe_one(struct ctl *ctl)
                        request.name);
     }
     return result;
+}
+
+/* JetStream's deny_delete, which every bucket has, forbids an Erase of all records but no purge. */
+static int purge_and_erase(struct ctl *ctl, Railgun__Erase request, Railgun__Error **ret_refusal)
+{
+    LOCAL_MESSAGE(Railgun__PurgeOk, answer);
+    Railgun__Purge purge = {MESSAGE(purge), .stream = request.stream, .has_stream_id = true,
+                            .stream_id = request.stream_id};
+    SCAN_FREE(ret_refusal);
+    int error = ASK_QUIETLY(ctl, &purge, &answer, ret_refusal);
+    request.has_all = request.all = false;
+    return error != 0 ? error : erasure_begin(ctl, &request, &running->erased, ret_refusal);
 }
 
 /* A stream that refuses this is deleted all the same. */
@@ -186,11 +211,13 @@ static int erase_one(struct ctl *ctl)
         WITH(all, true),       WITH(hurries, true)};
     int error = running->is_unavailable ? ERR_NO_QUORUM
                                         : erasure_begin(ctl, &request, &running->erased, &refusal);
+    if (error == ERR_DENIED && !family->has_timers) {
+        error = purge_and_erase(ctl, request, &refusal);
+    }
     running->is_unavailable = error == ERR_NO_QUORUM;
-    if (error != 0) {
-        ctl_note("the dead letters and mirrors of '%s', if it has any, may keep its records: %s",
-                 ctl->arguments[0],
-                 refusal != NULL && refusal->detail != NULL ? refusal->detail : err_text(error));
+    if (error != 0 && !family->is_filled) {
+        note_untold(running, ctl->arguments[0],
+                    refusal != NULL && refusal->detail != NULL ? refusal->detail : err_text(error));
     }
     return 0;
 }
@@ -261,22 +288,39 @@ static int await_objects(struct ctl *ctl, struct family *family)
     return result == 0 ? store_wait_erased(ctl, family->ids, family->count) : result;
 }
 
-/* One erasure covers all streams that are deleted for good. `family` is that of any of them. */
-static int erase_nodes(struct shred *self, struct ctl *ctl, struct family *family)
+static const char *name_of(const struct shred *self, const struct ctl *ctl,
+                           const struct family *family, struct buf *name)
 {
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    LOCAL_MESSAGE(Railgun__ErasuresOk, state);
-    const char *name = self->count > 1 ? PARTITION_NAME(ctl->partitions->topic,
-                                                        (uint32_t) (family - self->families))
-                                       : ctl->arguments[0];
-    Railgun__Erase request = {MESSAGE(erase), .stream = borrowed(name), .has_stream_id = true,
-                              .stream_id = {sizeof(family->stream.bytes), family->stream.bytes},
-                              WITH(hurries, true)};
-    int error = erasure_begin(ctl, &request, &self->erased, &refusal);
-    if (error != 0) {
-        return ask_explain(ctl, error, refusal, "erase the stream on the nodes");
+    buf_set(name, span_of(self->count > 1 ? PARTITION_NAME(ctl->partitions->topic,
+                                                           (uint32_t) (family - self->families))
+                                          : ctl->arguments[0]));
+    return buf_text(name);
+}
+
+/* An Erase with the ID of a stream that is deleted for good also removes its dead letters. Sets
+ * *last to each family that it erases. */
+static int erase_nodes(struct shred *self, struct ctl *ctl, struct family **last)
+{
+    LOCAL_BUF(name);
+    for (uint32_t i = 0; i < self->count; i++) {
+        struct family *family = &self->families[i];
+        if (!family->is_deleted) {
+            continue;
+        }
+        *last = family;
+        LOCAL_MESSAGE(Railgun__Error, refusal);
+        Railgun__Erase request = {
+            MESSAGE(erase), .stream = borrowed(name_of(self, ctl, family, &name)),
+            .has_stream_id = true,
+            .stream_id = {sizeof(family->stream.bytes), family->stream.bytes}, WITH(hurries, true)};
+        int error = erasure_begin(ctl, &request, &self->erased, &refusal);
+        if (error != 0) {
+            return ask_explain(ctl, error, refusal,
+                               "erase the stream and its dead letters on the nodes");
+        }
     }
-    const struct erasure_wait wait = {name, self->erased.number, .skips_down = true};
+    LOCAL_MESSAGE(Railgun__ErasuresOk, state);
+    const struct erasure_wait wait = {buf_text(&name), self->erased.number, .skips_down = true};
     int result = erasure_wait(ctl, wait, &state);
     return result == 0 && state->done < wait.number
                ? erasure_refuse(state, "the stream is deleted, but not erased everywhere yet")
@@ -310,7 +354,7 @@ int shred_finish(struct shred *self, struct ctl *ctl)
     }
     int result = self->has_store ? await_store(self, ctl, &last) : 0;
     if (result == 0 && self->has_erasures) {
-        result = erase_nodes(self, ctl, last);
+        result = erase_nodes(self, ctl, &last);
     }
     if (result != 0) {
         note_repeat(self, last);
@@ -320,6 +364,16 @@ int shred_finish(struct shred *self, struct ctl *ctl)
         return ctl_refuse(ERR_TIMEOUT,
                           "the stream is shredded here, but a mirror has not confirmed that. Shred "
                           "the copy at the mirror's site, too");
+    }
+    if (self->untold[0] != '\0') {
+        return ctl_refuse(ERR_TIMEOUT,
+                          "the stream and its dead letters are shredded here, but its mirrors, if "
+                          "it has any, keep the records (%s). Shred each copy at its mirror's site",
+                          self->untold);
+    }
+    if (self->was_deleted) {
+        ctl_note("a deleted stream has no mirrors any more. If it had one, shred the copy at the "
+                 "mirror's site");
     }
     ctl_note("%s",
              self->has_erasures

@@ -14,12 +14,13 @@ void shred_destroy(struct shred **self);
 
 /* Find the stream with this ID; returns false if any stream with the name will do. */
 typedef bool shred_id_fn(const struct ctl *ctl, struct uuid *ret_id);
-/* Check that the streams can be shredded. Then erase their records, so that their dead letters and
- * mirrors lose them, too. */
+/* Check that the streams can be shredded. Then erase their records, so that their mirrors lose
+ * them, too. */
 int shred_prepare(struct shred *self, struct ctl *ctl, shred_id_fn *find_id);
 /* The current partition is deleted for good. */
 void shred_note_deleted(struct shred *self, const struct ctl *ctl, struct span id);
-/* Wait until the store and the nodes have nothing of the deleted streams. */
+/* Remove the dead letters that are left, and wait until the store and the nodes have nothing of the
+ * deleted streams. */
 int shred_finish(struct shred *self, struct ctl *ctl);
 
 #endif

@@ -78,12 +78,42 @@ def test_wrong_choices_remove_nothing(node: Node) -> None:
 
 def test_many_keys_match_only_themselves(node: Node) -> None:
     ctl(node, "stream ensure many")
-    odd = ["k.*", "#", "a,b", " c"]
+    odd = ["k.*", "#", "a,b", "c d"]
     others = ["k.1", "a", "b", "c", *(f"kept-{i}" for i in range(5000))]
     chosen = [*odd, *(f"gone-{i}" for i in range(5000))]
     publish(node, "many", *chosen, *others)
     assert erase(node, "many", "--keys-from -", "\r\n".join(chosen))["removed"] == len(chosen)
     assert payloads(node, "many") == others
+
+
+def test_a_file_of_keys_is_obeyed_or_refused_with_its_line(node: Node) -> None:
+    ctl(node, "stream ensure listed")
+    publish(node, "listed", "ann", "bob", " c")
+    file = node.dir / "keys.txt"
+    for content, said in (
+        ("ann\r\n".encode("utf-16"), "line 1: not UTF-8"),
+        ("ann\n".encode("utf-16-le"), "line 1: not UTF-8"),
+        (b"ann\nb\xf6b\n", "line 2: not UTF-8"),
+        ("\ufeffann\n\ufeffbob\n".encode(), "line 2: it has a byte order mark"),
+        (b"ann\n\nbob \r\n", "line 3: it begins or ends with a blank"),
+        (b'"ann"\n', "line 1: it is in quotes"),
+        (b"ann\rbob\n", "line 1: it has a carriage return"),
+    ):
+        file.write_bytes(content)
+        refusal = ctl(node, f"stream erase listed --yes listed --keys-from {file}", 2)
+        assert said in refusal and "--key" in refusal, refusal
+    file.write_bytes("\ufeffann\rbob\r".encode())
+    assert erase(node, "listed", f"--keys-from {file}")["removed"] == 2
+    assert erase(node, "listed", "--key ' c'")["removed"] == 1
+
+
+def test_keys_that_match_nothing_get_a_note(node: Node) -> None:
+    ctl(node, "stream ensure KV_people")
+    publish(node, "KV_people", "$KV.people.ann")
+    said = ctl(node, "stream erase KV_people --yes KV_people --key ann")
+    assert "no record matches" in said and "'$KV.people.KEY'" in said, said
+    said = ctl(node, "stream erase KV_people --yes KV_people --key $KV.people.ann")
+    assert "no record" not in said, said
 
 
 def test_timers_go_by_their_name_and_by_the_key_of_their_runs(node: Node) -> None:
@@ -110,6 +140,41 @@ def test_dead_letters_go_even_if_their_group_is_deleted(node: Node) -> None:
     assert [letter["offset"] for letter in data(node, "dlq ls work new")] == [2]
     erase(node, "work", "--all")
     assert (payloads(node, "work-dead"), data(node, "dlq ls work new")) == ([], [])
+
+
+def reject_all(node: Node, stream: str, dlq: str, count: int) -> None:
+    """Group "g" adds `count` dead letters."""
+    ctl(node, f"group ensure {stream} g --dlq {dlq}")
+    count_before = len(payloads(node, dlq))
+    ctl(node, f"consume {stream} --group g --reject --count {count}")
+    wait_for(lambda: len(payloads(node, dlq)) == count_before + count)
+
+
+def test_dead_letters_go_from_a_stream_that_no_group_names_any_more(node: Node) -> None:
+    for stream, change in (("lone", "group delete lone g --yes g"),
+                           ("moved", "group set moved g dlq.stream=moved-new")):
+        dlq = f"{stream}-dead"
+        for name in stream, f"{stream}-other":
+            ctl(node, f"stream ensure {name}")
+            publish(node, name, "ann", "bob", "cy")
+            reject_all(node, name, dlq, 3)
+        ctl(node, change)
+        ctl(node, f"stream remove {stream} --yes {stream} --key ann")
+        erase(node, stream, "--offsets 2")
+        assert payloads(node, dlq) == ["cy", "ann", "bob", "cy"]
+        erase(node, stream, "--key cy")
+        assert payloads(node, dlq) == ["ann", "bob", "cy"]
+
+
+def test_the_bytes_of_a_deleted_groups_dead_letters_are_destroyed(node: Node) -> None:
+    mark = "q7Zx0vKp3mWc9RtY"
+    ctl(node, "stream ensure marked")
+    ctl(node, f"pub marked {mark} --key ann")
+    reject_all(node, "marked", "marked-dead", 1)
+    ctl(node, "group delete marked g --yes g")
+    erase(node, "marked", "--key ann --wait")
+    search = ["grep", "-rlaF", "-D", "skip", mark, str(node.dir)]
+    assert subprocess.run(search, capture_output=True, check=False).stdout == b""
 
 
 def test_many_timers_and_dead_letters_take_several_pages(node: Node) -> None:
@@ -215,6 +280,8 @@ def test_http_and_jetstream_begin_erasures(node: Node) -> None:
     for subject in "abc":
         nats.request(f"web.{subject}", subject)
     web(node, "DELETE WEB/records?key=web.a&erase=true&keep=1", status=400)
+    refusal = web(node, "DELETE WEB/records?key=web.a&key=web.b&erase=true", status=400)
+    assert "key may be given only once" in refusal["detail"], refusal
     result = web(node, "DELETE WEB/records?key=web.a&erase=true")
     assert result == {"removed": 1, "erasure": web(node, "GET WEB/erasures")["newest"]}
     assert '"success":true' in nats.api("STREAM.MSG.DELETE.WEB", {"seq": 2, "no_erase": True})
@@ -235,6 +302,25 @@ def test_a_topic_is_shredded_without_a_store_and_with_its_dead_letters(node: Nod
     ctl(node, "stream undelete shredded", 3)
 
 
+def test_a_stream_that_refuses_an_erasure_is_shredded_with_its_dead_letters(node: Node) -> None:
+    nats = NatsLink(node.address("nats"))
+    ctl(node, "stream ensure bystander")
+    publish(node, "bystander", "bob")
+    reject_all(node, "bystander", "shared-dead", 1)
+    for stream, code in ("DELETED", 0), ("NO_DELETE", 0), ("NO_PURGE", 5), ("FROZEN", 5):
+        nats.add_stream(stream, f"{stream}.>", deny_delete=stream == "NO_DELETE",
+                        deny_purge=stream == "NO_PURGE")
+        nats.request(f"{stream}.ann", "ann")
+        reject_all(node, stream, "shared-dead", 1)
+        if stream == "DELETED":
+            ctl(node, "stream delete DELETED --yes DELETED")
+        if stream == "FROZEN":
+            ctl(node, "stream freeze FROZEN")
+        said = ctl(node, f"stream delete {stream} --shred --yes {stream}", code)
+        assert ("mirror's site" in said) == (stream != "NO_DELETE"), said
+        assert payloads(node, "shared-dead") == ["bob"], stream
+
+
 def test_a_node_that_is_down_makes_an_erasure_overdue_until_it_returns(_: Node) -> None:
     with Node("--cluster-port", "25300") as first:
         token = first.adminctl("cluster", "token").strip()
@@ -246,7 +332,8 @@ def test_a_node_that_is_down_makes_an_erasure_overdue_until_it_returns(_: Node) 
             ctl(first, "stream move gone --to 1")
             ctl(first, "cluster set --erase-within 1s")
             second.signal_all(signal.SIGKILL)
-            assert "node 2 (does not answer)" in ctl(first, "stream erase s --wait --yes s", 5)
+            said = ctl(first, "stream erase s --wait --timeout 5s --yes s", 5)
+            assert "node 2 (does not answer)" in said, said
             state = data(first, "erasure status")
             assert state["state"] == "overdue", state
             assert (2, "node") in [(rest["node"], rest["place"]) for rest in state["left"]]
@@ -258,8 +345,12 @@ def test_a_node_that_is_down_makes_an_erasure_overdue_until_it_returns(_: Node) 
             said = ctl(first, "stream delete gone --shred --yes gone", 5)
             assert "node 2 (does not answer)" in said and "erasure status --wait" in said, said
             ctl(first, "stream info gone", 3)
-            second.up()
-            wait_for(lambda: data(first, "erasure status")["state"] == "done")
+            with subprocess.Popen(first.command("erasure", "status", "--wait"), text=True,
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as waiting:
+                assert waiting.stdout is not None and "left: " in waiting.stdout.readline()
+                second.up()
+                said = waiting.communicate()[0]
+            assert waiting.returncode == 0 and "done" in said, said
             assert first.metric("erasure_overdue", "raftd-0") == 0
             assert first.metric("erasure_age_seconds", "raftd-0") == 0
 

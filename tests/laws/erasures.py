@@ -308,7 +308,7 @@ def without_a_node(erasure: Erasure) -> None:
         erasure.erase_all()
         eventually(check)
         try:
-            world.node.adminctl("erasure", "status", "--wait")
+            world.node.adminctl("erasure", "status", "--wait", "--timeout", "10s")
             raise Broken("`erasure status --wait` succeeds while a node is down")
         except Unsure as reason:
             require(f"node {absent.number}" in str(reason), f"the node is not named: {reason}")
