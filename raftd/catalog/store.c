@@ -1,4 +1,4 @@
-/* catalog_store: see the header. Owns the database and the open transaction that collects changes.
+/* catalog_store: see the header. Owns the database and the changes that wait for a commit.
  * Decides nothing: it writes what the catalogue reports. */
 #include "raftd/catalog/store.h"
 
@@ -35,7 +35,8 @@ static const char CATALOG_STORE_ROSTER_KEY[] = "/roster/";
 struct catalog_store {
     struct bdb *bdb;
     struct bdb_table *tables[STORE_TABLE_COUNT];
-    struct bdb_txn *txn;     /* open while there are uncommitted changes */
+    struct bdb_txn *txn;     /* open during a commit, and after a failed one */
+    struct buf rows;         /* uncommitted: see struct catalog_store_row */
     uint64_t pending;        /* uncommitted changes */
     uint64_t logged_bytes;   /* of the rows that were written since the last checkpoint */
     uint64_t saved_revision; /* the revision of the last commit */
@@ -73,6 +74,7 @@ void catalog_store_close(struct catalog_store **self)
     }
     bdb_abort(&(*self)->txn);
     bdb_close(&(*self)->bdb);
+    buf_release(&(*self)->rows);
     buf_release(&(*self)->packed);
     buf_release(&(*self)->key);
     buf_release(&(*self)->user_changes);
@@ -168,6 +170,7 @@ static int catalog_store_delete_keys(struct catalog_store *self, struct bdb_tabl
 int catalog_store_clear(struct catalog_store *self)
 {
     bdb_abort(&self->txn);
+    buf_release(&self->rows);
     self->pending = 0;
     self->saved_revision = 0;
     self->user_rows = 0;
@@ -192,9 +195,37 @@ int catalog_store_clear(struct catalog_store *self)
 
 /* --- saving --- */
 
-static int catalog_store_begin(struct catalog_store *self)
+/* In `rows`, the key and the value follow it. */
+struct catalog_store_row {
+    enum catalog_store_table table;
+    size_t key_size;
+    size_t value_size; /* 0: delete the row */
+};
+
+/* Rows wait for the commit, so that no answer waits for the database. */
+static void catalog_store_add(struct catalog_store *self, enum catalog_store_table table,
+                              struct span key, struct span value)
 {
-    return self->txn != NULL ? 0 : bdb_begin(self->bdb, &self->txn);
+    struct catalog_store_row row = {table, key.size, value.size};
+    buf_append(&self->rows, span_make(&row, sizeof(row)));
+    buf_append(&self->rows, key);
+    buf_append(&self->rows, value);
+}
+
+static int catalog_store_save_rows(struct catalog_store *self)
+{
+    int error = 0;
+    for (size_t at = 0; error == 0 && at < self->rows.size;) {
+        struct catalog_store_row row;
+        memcpy(&row, self->rows.data + at, sizeof(row));
+        struct span key = span_make(self->rows.data + at + sizeof(row), row.key_size);
+        struct span value = span_make(key.data + key.size, row.value_size);
+        error = value.size != 0 ? bdb_put(self->tables[row.table], self->txn, key, value)
+                                : bdb_delete(self->tables[row.table], self->txn, key);
+        at += sizeof(row) + key.size + value.size;
+    }
+    buf_release(&self->rows);
+    return error;
 }
 
 /* The database key of an object: its own key, or a unique one while its stream is deleted, because
@@ -209,109 +240,107 @@ static struct span catalog_store_key(struct catalog_store *self, const char *key
     return buf_span(&self->key);
 }
 
-static int catalog_store_put_stream(struct catalog_store *self, const struct catalog_stream *stream)
+static void catalog_store_put_stream(struct catalog_store *self,
+                                     const struct catalog_stream *stream)
 {
     buf_reset(&self->packed);
     catalog_stream_pack(stream, &self->packed);
-    return bdb_put(self->tables[STORE_STREAMS], self->txn,
-                   catalog_store_key(self, stream->key, stream->log_group, stream->deleted_us != 0),
-                   buf_span(&self->packed));
+    catalog_store_add(
+        self, STORE_STREAMS,
+        catalog_store_key(self, stream->key, stream->log_group, stream->deleted_us != 0),
+        buf_span(&self->packed));
 }
 
-static int catalog_store_remove_stream(struct catalog_store *self,
-                                       const struct catalog_stream *stream, bool deleted)
+static void catalog_store_remove_stream(struct catalog_store *self,
+                                        const struct catalog_stream *stream, bool deleted)
 {
-    return bdb_delete(self->tables[STORE_STREAMS], self->txn,
-                      catalog_store_key(self, stream->key, stream->log_group, deleted));
+    catalog_store_add(self, STORE_STREAMS,
+                      catalog_store_key(self, stream->key, stream->log_group, deleted),
+                      span_of(""));
 }
 
-static int catalog_store_put_group(struct catalog_store *self, const struct catalog_group *group)
+static void catalog_store_put_group(struct catalog_store *self, const struct catalog_group *group)
 {
     const struct catalog_stream *stream = group->stream;
     buf_reset(&self->packed);
     catalog_group_pack(group, &self->packed);
-    return bdb_put(self->tables[STORE_GROUPS], self->txn,
-                   catalog_store_key(self, group->key, stream->log_group, stream->deleted_us != 0),
-                   buf_span(&self->packed));
+    catalog_store_add(
+        self, STORE_GROUPS,
+        catalog_store_key(self, group->key, stream->log_group, stream->deleted_us != 0),
+        buf_span(&self->packed));
 }
 
-static int catalog_store_remove_group(struct catalog_store *self, const struct catalog_group *group,
-                                      bool deleted)
+static void catalog_store_remove_group(struct catalog_store *self,
+                                       const struct catalog_group *group, bool deleted)
 {
-    return bdb_delete(self->tables[STORE_GROUPS], self->txn,
-                      catalog_store_key(self, group->key, group->stream->log_group, deleted));
+    catalog_store_add(self, STORE_GROUPS,
+                      catalog_store_key(self, group->key, group->stream->log_group, deleted),
+                      span_of(""));
 }
 
 /* Remove the rows of a deleted stream that is about to come back under another name. */
-static int catalog_store_unname(struct catalog_store *self, const struct catalog_stream *stream)
+static void catalog_store_unname(struct catalog_store *self, const struct catalog_stream *stream)
 {
-    int error = catalog_store_remove_stream(self, stream, true);
+    catalog_store_remove_stream(self, stream, true);
     LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
-        error = error != 0 ? error : catalog_store_remove_group(self, group, true);
+        catalog_store_remove_group(self, group, true);
     }
-    return error;
 }
 
 /* A stream was deleted or undeleted: store it and its groups under their new keys. */
-static int catalog_store_move(struct catalog_store *self, const struct catalog_stream *stream)
+static void catalog_store_move(struct catalog_store *self, const struct catalog_stream *stream)
 {
     bool was_deleted = stream->deleted_us == 0;
-    int error = catalog_store_remove_stream(self, stream, was_deleted);
-    if (error == 0) {
-        error = catalog_store_put_stream(self, stream);
-    }
+    catalog_store_remove_stream(self, stream, was_deleted);
+    catalog_store_put_stream(self, stream);
     LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
-        if (error == 0) {
-            error = catalog_store_remove_group(self, group, was_deleted);
-        }
-        if (error == 0) {
-            error = catalog_store_put_group(self, group);
-        }
+        catalog_store_remove_group(self, group, was_deleted);
+        catalog_store_put_group(self, group);
     }
-    return error;
 }
 
-static int catalog_store_put_roster(struct catalog_store *self, struct span change)
+static void catalog_store_put_roster(struct catalog_store *self, struct span change)
 {
-    struct bdb_table *table = self->tables[STORE_OTHERS];
-    buf_reset(&self->key);
-    buf_append_text(&self->key, CATALOG_STORE_ROSTER_KEY);
-    buf_append(&self->key, catalog_roster_view(change).key);
-    return catalog_roster_view(change).version != 0
-               ? bdb_put(table, self->txn, buf_span(&self->key), change)
-               : bdb_delete(table, self->txn, buf_span(&self->key));
+    struct catalog_roster_view roster = catalog_roster_view(change);
+    buf_set(&self->key, span_of(CATALOG_STORE_ROSTER_KEY));
+    buf_append(&self->key, roster.key);
+    catalog_store_add(self, STORE_OTHERS, buf_span(&self->key),
+                      roster.version != 0 ? change : span_of(""));
 }
 
-static int catalog_store_write(struct catalog_store *self, const struct catalog_change *change)
+static void catalog_store_write(struct catalog_store *self, const struct catalog_change *change)
 {
-    int error = catalog_store_begin(self);
-    if (error != 0) {
-        return error;
-    }
-    buf_reset(&self->packed);
     switch (change->kind) {
     case CATALOG_STREAM_PUT:
-        return catalog_store_put_stream(self, change->stream);
+        catalog_store_put_stream(self, change->stream);
+        break;
     case CATALOG_STREAM_DELETED:
     case CATALOG_STREAM_UNDELETED:
-        return catalog_store_move(self, change->stream);
+        catalog_store_move(self, change->stream);
+        break;
     case CATALOG_STREAM_RENAMING:
-        return catalog_store_unname(self, change->stream);
+        catalog_store_unname(self, change->stream);
+        break;
     case CATALOG_STREAM_GONE:
-        return catalog_store_remove_stream(self, change->stream, change->stream->deleted_us != 0);
+        catalog_store_remove_stream(self, change->stream, change->stream->deleted_us != 0);
+        break;
     case CATALOG_GROUP_PUT:
-        return catalog_store_put_group(self, change->group);
+        catalog_store_put_group(self, change->group);
+        break;
     case CATALOG_GROUP_GONE:
-        return catalog_store_remove_group(self, change->group,
-                                          change->group->stream->deleted_us != 0);
+        catalog_store_remove_group(self, change->group, change->group->stream->deleted_us != 0);
+        break;
     case CATALOG_EXCHANGE_PUT:
         catalog_exchange_pack(change->exchange, &self->packed);
-        return bdb_put(self->tables[STORE_EXCHANGES], self->txn, span_of(change->exchange->key),
-                       buf_span(&self->packed));
+        catalog_store_add(self, STORE_EXCHANGES, span_of(change->exchange->key),
+                          buf_span(&self->packed));
+        break;
     case CATALOG_EXCHANGE_GONE:
-        return bdb_delete(self->tables[STORE_EXCHANGES], self->txn, span_of(change->exchange->key));
+        catalog_store_add(self, STORE_EXCHANGES, span_of(change->exchange->key), span_of(""));
+        break;
     case CATALOG_ROSTER_CHANGED:
-        return catalog_store_put_roster(self, change->roster);
+        catalog_store_put_roster(self, change->roster);
+        break;
     case CATALOG_USERS_CHANGED:
         self->users_are_replaced = self->users_are_replaced || change->user_change.size == 0;
         pb_append_bytes(&self->user_changes, CATALOG_CHANGES__USER_CHANGES, change->user_change);
@@ -320,7 +349,6 @@ static int catalog_store_write(struct catalog_store *self, const struct catalog_
     case CATALOG_MODE_CHANGED:
         break; /* they are in the state, which every commit writes */
     }
-    return 0;
 }
 
 static struct span catalog_store_users_key(struct catalog_store *self, uint64_t row)
@@ -364,7 +392,7 @@ void catalog_store_put(struct catalog_store *self, const struct catalog_change *
 {
     if (self->error == 0) {
         buf_reset(&self->packed);
-        self->error = catalog_store_write(self, change);
+        catalog_store_write(self, change);
         self->logged_bytes += self->packed.size;
         self->pending++;
     }
@@ -378,7 +406,10 @@ int catalog_store_commit(struct catalog_store *self, const struct catalog *catal
     if (self->saved_revision == catalog_revision(catalog)) {
         return 0;
     }
-    self->error = catalog_store_begin(self);
+    self->error = bdb_begin(self->bdb, &self->txn);
+    if (self->error == 0) {
+        self->error = catalog_store_save_rows(self);
+    }
     if (self->error == 0) {
         self->error = catalog_store_save_users(self, catalog);
     }

@@ -24,8 +24,7 @@ int catalog_store_load(struct catalog_store *self, struct catalog *catalog);
 /* Remove everything. */
 int catalog_store_clear(struct catalog_store *self);
 
-/* Add one change; call it from the catalogue's on_change. An error is returned by the next
- * commit. */
+/* Add one change; call it from the catalogue's on_change. */
 void catalog_store_put(struct catalog_store *self, const struct catalog_change *change);
 /* Commit all changes together with the catalogue's revision. Does nothing if the revision is
  * unchanged. After an error the store is unusable: close it. */
