@@ -46,6 +46,9 @@ struct frontd {
     struct lines *lines; /* repeat requests to logd and raftd */
     struct catalog *catalog;
     struct freshness *freshness; /* is the catalogue outdated? */
+    /* All nodes have confirmed this revision of the raftd at this link (frontd/rgp/effect.c). */
+    uint64_t confirmed_revision;
+    uint64_t confirmed_link_id;
     struct barrier *barrier;
     struct catch_up *catch_up;
     struct channels *channels;

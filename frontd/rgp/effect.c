@@ -57,7 +57,8 @@ struct effect {
     struct node *nodes;      /* the first one is this node */
     size_t count;
     unsigned open;
-    bool is_connecting; /* nobody was asked yet */
+    uint64_t raftd_link_id; /* when it began */
+    bool is_connecting;     /* nobody was asked yet */
     uint64_t connect_until_ms;
     bool is_relaying;
     bool is_revocation;
@@ -143,6 +144,26 @@ static void refuse(const struct effect *self, const char *danger, const char *re
     session_fail_request(self->request, ERR_TIMEOUT, buf_text(&detail));
 }
 
+/* A recovery may set the catalogue back, but it restarts raftd. Returns 0 without a session. */
+static uint64_t raftd_link_id(const struct frontd *frontd)
+{
+    const struct bus_link *link = upstream_link(to_raftd_upstream(frontd->raftd));
+    return link != NULL ? bus_link_id(link) : 0;
+}
+
+static void note_confirmed(const struct effect *self)
+{
+    struct frontd *frontd = self->request->frontd;
+    size_t confirmed = 0;
+    while (confirmed < self->count && self->nodes[confirmed].state == CONFIRMED) {
+        confirmed++;
+    }
+    if (confirmed == self->count && catalog_revision(frontd->catalog) >= self->request->number) {
+        frontd->confirmed_revision = self->request->number;
+        frontd->confirmed_link_id = self->raftd_link_id;
+    }
+}
+
 static void accept_change(const struct effect *self)
 {
     const struct request *request = self->request;
@@ -170,6 +191,7 @@ static void finish(struct effect *self)
         refuse(self, "the old rights may still hold",
                ". If such a node runs, reconnect it or stop it");
     } else if (request->session != NULL) {
+        note_confirmed(self);
         accept_change(self);
     }
     wheel_cancel(loop_wheel(request->frontd->loop), &self->timer);
@@ -347,8 +369,15 @@ static void begin(struct request *request, bool is_revocation)
     if (request->session == NULL) {
         return; /* the logds announce their revision anyway */
     }
+    uint64_t link_id = raftd_link_id(frontd);
+    if (link_id != 0 && link_id == frontd->confirmed_link_id && request->number != 0 &&
+        request->number == frontd->confirmed_revision) { /* the request has changed nothing */
+        session_answer(request, request->answer, buf_span(&request->meta));
+        return;
+    }
     struct effect *self = MEM_NEW(struct effect);
     self->request = request;
+    self->raftd_link_id = link_id;
     self->is_revocation = is_revocation;
     self->is_connecting = true;
     self->connect_until_ms = to_raftd_nodes_ms(frontd->raftd) + EFFECT_CONNECT_MS;
