@@ -168,6 +168,9 @@ static int folder_remove(struct store *base, const char *name)
     int error = open_parent(self, name, false, &objects, &file);
     if (error == 0) {
         error = objects_delete(&objects, file);
+        if (error == 0) { /* a power failure must not bring erased records back */
+            error = fs_sync_dir(objects.ops, objects.dir_fd);
+        }
         error = error != 0 ? fail(self, error) : 0;
         objects_close(&objects);
     }
@@ -298,31 +301,39 @@ static int entries_read(struct entries *self, struct folder *folder, const char 
     if (list.error == ERR_NOT_FOUND && name[0] != '\0') {
         return 0;
     }
-    while (fs_list_next(&list)) {
+    int error = 0;
+    while (error == 0 && fs_list_next(&list)) {
         if (cleans == STORE_CLEANS_ALL && is_unfinished(list.name)) {
-            (void) unlinkat(list.fd, list.name, 0); /* its writer may have renamed it */
+            error = fs_unlink(NULL, list.fd, list.name);
+            error = error == 0 || is_gone(error) ? fs_sync_dir(NULL, list.fd) : error;
         } else if (cleans != STORE_CLEANS_NOTHING) {
             (void) clean(list.fd, list.name, list.fd); /* else it only wastes space */
         }
         entries_add(self, name, &list, after);
     }
     entries_settle(self);
-    return fs_list_close(&list) != 0 ? fail(folder, list.error) : 0;
+    error = fs_list_close(&list) != 0 ? list.error : error;
+    return error != 0 ? fail(folder, error) : 0;
 }
 
-static void visit_file(struct walk *self, const char *name)
+static int visit_file(struct walk *self, const char *name)
 {
     struct stat info;
     const char *path = STR_FORMAT(PATH_MAX, "%s/%s", self->folder->path, name);
-    if (lstat(path, &info) != 0 || !S_ISREG(info.st_mode)) {
-        return; /* it was deleted meanwhile, or is no object */
+    int error = lstat(path, &info) != 0 ? err_from_errno(errno) : 0;
+    if (error != 0 && !is_gone(error) && self->query->cleans == STORE_CLEANS_ALL) {
+        return fail(self->folder, error); /* an erasure must not miss an object */
+    }
+    if (error != 0 || !S_ISREG(info.st_mode)) {
+        return 0; /* it was deleted meanwhile, or is no object */
     }
     if (self->visited == self->query->limit) {
         self->has_more = true;
-        return;
+        return 0;
     }
     self->query->visit(self->query->ud, name, (uint64_t) info.st_size);
     self->visited++;
+    return 0;
 }
 
 /* A valid name has a limited number of parts, so this ends. */
@@ -338,11 +349,7 @@ static int walk_folder(struct walk *self, const char *name) /* NOLINT(misc-no-re
         for (size_t i = 0; i < entries->count && error == 0 && !self->has_more; i++) {
             const char *entry = entries->names[i];
             bool is_inner = entry[strlen(entry) - 1] == '/';
-            if (is_inner) {
-                error = walk_folder(self, entry);
-            } else {
-                visit_file(self, entry);
-            }
+            error = is_inner ? walk_folder(self, entry) : visit_file(self, entry);
             (void) snprintf(after, sizeof(after), "%s%s", entry, is_inner ? LAST : "");
         }
         is_cut = entries->is_cut;
@@ -358,6 +365,9 @@ static int folder_list(struct store *base, const struct store_query *query, bool
     LOCAL_FD(root_fd, fs_open_dir(self->path));
     if (root_fd < 0) {
         return fail(self, root_fd);
+    }
+    if (query->cleans == STORE_CLEANS_ALL && faccessat(root_fd, "owner", F_OK, 0) != 0) {
+        return fail(self, err_from_errno(errno)); /* a bare mount point would seem to be erased */
     }
     uint64_t now_us = timesource_monotonic_us(timesource_system());
     if (query->cleans != STORE_CLEANS_NOTHING && now_us >= self->tidy_us) {

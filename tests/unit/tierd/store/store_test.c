@@ -217,6 +217,8 @@ TEST(only_old_files_of_interrupted_uploads_are_deleted)
     ck_assert_int_ne(access("s/01/old.tmp", F_OK), 0);
     ck_assert_int_eq(access("s/01/new.tmp", F_OK), 0);
     query.cleans = STORE_CLEANS_ALL; /* as an erasure lists */
+    ck_assert_int_eq(store_list(store, &query, &has_more), ERR_TIER_UNAVAILABLE); /* not mounted */
+    put(store, "owner", "x");
     ck_assert_int_eq(store_list(store, &query, &has_more), 0);
     ck_assert_int_ne(access("s/01/new.tmp", F_OK), 0);
     ck_assert_str_eq(get(store, ONE, 0, 0), "x/1");
