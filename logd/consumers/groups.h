@@ -113,6 +113,8 @@ void groups_load_idle(struct groups *self, struct view_list marks);
 void groups_expiry_refused(struct groups *self, uint64_t group_id);
 /* How many records its pushes have lost (push_report.h). *ret_name: one of these pushes. */
 uint64_t groups_lost_by_pushes(const struct groups *self, const char **ret_name);
+/* On the leader: call push_report_forget_answer for all groups. Returns whether any has changed. */
+bool groups_forget_answers(struct groups *self);
 /* Visit the encoded state of every group, without counting it as saved. */
 int groups_visit(struct groups *self, groups_save_fn *visit, void *ud);
 /* The same for the groups of the catalogue that nobody has used yet: they have no position. */

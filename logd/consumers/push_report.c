@@ -43,6 +43,18 @@ void push_report_take(struct group *group, struct span message)
     store(group, buf_span(&report), accepted_gap(group));
 }
 
+bool push_report_forget_answer(struct group *group)
+{
+    LOCAL_BUF(report);
+    if (!group_replicated(group)->limits.is_push ||
+        push_report_view(push_report_of(group)).answer.size == 0) {
+        return false;
+    }
+    pb_append_without(&report, push_report_of(group), PUSH_REPORT__ANSWER);
+    store(group, buf_span(&report), accepted_gap(group));
+    return true;
+}
+
 uint64_t push_report_lost(struct group *group)
 {
     const struct group_state *state = group_replicated(group);

@@ -13,6 +13,9 @@ void push_report_take(struct group *group, struct span message);
  * changes. */
 struct span push_report_of(struct group *group);
 
+/* Drop what the receiver has said, because it may quote a record. Returns whether there was any. */
+bool push_report_forget_answer(struct group *group);
+
 /* The records that were removed before the push had posted them, since their loss was last
  * accepted. 0 for other groups. */
 uint64_t push_report_lost(struct group *group);

@@ -335,6 +335,18 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
 
 /* --- all groups of a stream --- */
 
+bool groups_forget_answers(struct groups *self)
+{
+    bool has_changed = false;
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
+        if (push_report_forget_answer(hosted->group)) {
+            groups_touched(self, hosted);
+            has_changed = true;
+        }
+    }
+    return has_changed;
+}
+
 uint64_t groups_lost_by_pushes(const struct groups *self, const char **ret_name)
 {
     uint64_t sum = 0;

@@ -3,6 +3,7 @@
  * says that it is removed, and no older head is left. */
 #include "logd/erase/lead.h"
 
+#include "logd/consumers/groups.h"
 #include "logd/erase/objects.h"
 #include "logd/erase/wanted.h"
 #include "logd/recovery/release.h"
@@ -75,14 +76,16 @@ static bool await_outputs(struct erase_lead *self, struct job *job, struct strea
     return true;
 }
 
+static bool forget_answers(struct erase_lead *self, struct job *job, struct stream *stream)
+{
+    (void) self, (void) job;
+    return !groups_forget_answers(stream->groups); /* changes are proposed before the next call */
+}
+
 static void propose(struct job *job, struct stream *stream, struct erasure_view fields)
 {
-    LOCAL_BUF(bytes);
     if (job->proposed <= stream->applied_index) { /* after an error, the next look tries again */
-        (void) removal_propose(
-            stream, (struct entry_remove_view){.erasure = erasure_view_write(&bytes, &fields)},
-            &job->proposed);
-        loop_wake(stream->logd->loop);
+        (void) erasure_propose(stream, fields, &job->proposed);
     }
 }
 
@@ -233,23 +236,15 @@ static const struct step {
     bool (*take)(struct erase_lead *self, struct job *job, struct stream *stream);
     bool needs_store;
 } STEPS[] = {
-    {PLACE(TURN), take_turn, false},
-    {PLACE(OUTPUTS), await_outputs, false},
-    {PLACE(REPLICA), log_begun, false},
-    {PLACE(UPLOAD), upload_records, true},
-    {PLACE(UPLOAD), copy_removed, true},
-    {PLACE(UPLOAD), upload_head, true},
-    {PLACE(UPLOAD), note_head, true},
-    {PLACE(UPLOAD), upload_records, true},
-    {PLACE(UPLOAD), upload_head, true},
-    {PLACE(STORE), delete_heads, true},
-    {PLACE(REPLICA), log_ready, false},
-    {PLACE(NODE), await_round, false},
-    {PLACE(STORE), rewrite_objects, true},
-    {PLACE(CACHE), drop_cached, true},
-    {PLACE(MIRROR), await_mirrors, false},
-    {PLACE(REPLICA), log_done, false},
-    {0},
+    {PLACE(TURN), take_turn, false},         {PLACE(OUTPUTS), await_outputs, false},
+    {PLACE(REPLICA), forget_answers, false}, {PLACE(REPLICA), log_begun, false},
+    {PLACE(UPLOAD), upload_records, true},   {PLACE(UPLOAD), copy_removed, true},
+    {PLACE(UPLOAD), upload_head, true},      {PLACE(UPLOAD), note_head, true},
+    {PLACE(UPLOAD), upload_records, true},   {PLACE(UPLOAD), upload_head, true},
+    {PLACE(STORE), delete_heads, true},      {PLACE(REPLICA), log_ready, false},
+    {PLACE(NODE), await_round, false},       {PLACE(STORE), rewrite_objects, true},
+    {PLACE(CACHE), drop_cached, true},       {PLACE(MIRROR), await_mirrors, false},
+    {PLACE(REPLICA), log_done, false},       {0},
 };
 
 /* --- jobs --- */

@@ -36,6 +36,9 @@ struct erase_objects {
     uint64_t log_group;
     uint64_t term;
     uint32_t repairs;
+    uint64_t mark;      /* of this leader's uploads when the task began */
+    bool must_confirm;  /* `names` may have an upload of a successor */
+    uint64_t confirmed; /* the task goes on when this entry is applied */
     char head[CHUNK_OBJECT_NAME_BYTES];
     struct offset_set gone;
     struct buf ids;   /* struct uuid: the folders that are still to be listed or dropped */
@@ -135,11 +138,19 @@ static bool is_to_be_seen(struct erase_objects *self, const struct stream *strea
         return relatives_stream_of(span_of(name), &id) &&
                (!uuid_equal(&id, &stream->id) || strcmp(name, self->head) < 0);
     }
-    /* A later object may be an upload whose entry is not committed yet. */
-    if (chunk_object_parse(span_of(name), &object) != 0 || object.first >= stream->erasure.end) {
+    if (chunk_object_parse(span_of(name), &object) != 0) {
         return false;
     }
+    /* A later object counts only if it belongs to no history. This leader may not have committed
+     * its own upload yet, and neither may a successor. */
+    bool is_later = object.first >= stream->erasure.end;
     find_dead(self, &stream->shipped, &object);
+    if (is_later &&
+        (object.mark == shipper_mark(self->logd->shipper, stream) || object.mark == self->mark ||
+         self->dead.total != object.last + 1 - object.first)) {
+        return false;
+    }
+    self->must_confirm |= is_later;
     return self->dead.total != 0;
 }
 
@@ -273,6 +284,13 @@ static void write_object(struct erase_objects *self, struct stream *stream)
     writing_start(&self->writing, &remake->content);
 }
 
+/* An entry that is committed after the listing proves that the stream had no other leader. */
+static void confirm_lead(struct erase_objects *self, struct stream *stream)
+{
+    self->must_confirm = false;
+    on_done(self, erasure_propose(stream, erasure_fields(stream), &self->confirmed));
+}
+
 static void step(struct erase_objects *self)
 {
     struct stream *stream = current(self);
@@ -289,6 +307,8 @@ static void step(struct erase_objects *self)
     } else if (self->action == DELETE) {
         self->action = CHOOSE;
         await(self, store_remove(self->store, self->name, on_answer, self));
+    } else if (self->must_confirm) {
+        confirm_lead(self, stream);
     } else if (self->names.size != 0) {
         choose(self, stream);
     } else if (self->ids.size != 0) {
@@ -310,11 +330,15 @@ static void release_task(struct erase_objects *self)
     buf_release(&self->names);
     self->action = CHOOSE;
     self->name[0] = '\0';
+    self->must_confirm = false;
+    self->confirmed = 0;
 }
 
 static bool is_busy(const struct erase_objects *self)
 {
-    return self->is_waiting || (self->thread.is_started && !task_is_done(&self->thread));
+    const struct stream *stream = self->error == ERR_AGAIN ? current(self) : NULL;
+    return self->is_waiting || (stream != NULL && stream->applied_index < self->confirmed) ||
+           (self->thread.is_started && !task_is_done(&self->thread));
 }
 
 void erase_objects_turn(struct erase_objects *self)
@@ -371,6 +395,7 @@ bool erase_objects_begin(struct erase_objects *self, const struct stream *stream
     self->log_group = stream->log_group;
     self->term = stream->term;
     self->repairs = stream->repairs;
+    self->mark = shipper_mark(self->logd->shipper, stream);
     (void) snprintf(self->head, sizeof(self->head), "%s", head);
     offset_set_add_from(&self->gone, gone, 0, task == ERASE_RECORDS ? UINT64_MAX : 0);
     add_folder(self, stream, &stream->id);

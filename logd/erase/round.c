@@ -5,6 +5,7 @@
 
 #include "logd/chunk/stale.h"
 #include "logd/erase/wanted.h"
+#include "logd/ids/ids.h"
 #include "logd/keys/summaries.h"
 #include "logd/recovery/database.h"
 #include "logd/recovery/release.h"
@@ -18,6 +19,7 @@ enum {
     GATHER_MS = 1000,   /* for further requests of the same program */
     LEADERS_MS = 10000, /* for leaders to get their streams ready */
     RETRY_MS = 2000,    /* at least, before a stage tries again */
+    TRIES_MAX = 4,
     RETRY_SLOWDOWN = 4, /* a sweep waits so many times its own duration */
 };
 
@@ -42,7 +44,9 @@ struct erase_round {
     size_t streams;
     uint64_t awaited;  /* a round of the sealer, or a save of the database */
     uint64_t retry_ms; /* of stale files */
-    bool has_told;     /* about a file that cannot be cleaned */
+    size_t left;       /* stale files at the last try */
+    unsigned tries;    /* that have not changed their number */
+    bool is_stuck;     /* the last round has left stale files, and so has finished nothing */
 };
 
 static uint64_t now_ms(const struct erase_round *self)
@@ -108,9 +112,9 @@ static bool ids_are_over(struct erase_round *self)
     STREAM_EACH (self->logd, stream) {
         uint64_t end = stream->erasure.ready_end;
         if (stream->erasure.in_round != 0 && stream_may_seal(stream) &&
-            stream->first_offset < end && survey_waste_below(stream) < end &&
-            !survey_save_ids(stream)) {
-            is_over = false;
+            stream->first_offset < end && survey_waste_below(stream) < end) {
+            bool has_older_target = stream->ids != NULL && ids_keep_target(stream->ids) != 0;
+            is_over = survey_save_ids(stream) && !has_older_target && is_over;
         }
     }
     return is_over;
@@ -144,28 +148,37 @@ static void chunks_begin(struct erase_round *self)
         }
     }
     stale_mark_leftovers(logd->chunks, has_erased, logd);
+    self->left = 0;
 }
 
+/* Give up the stage if no file goes away, so that further rounds can clean all other files. */
 static bool chunks_are_over(struct erase_round *self)
 {
     struct logd *logd = self->logd;
-    if (stale_count(logd->chunks) != 0) {
-        if (now_ms(self) >= self->retry_ms && sealer_round(logd->sealer) == 0) {
-            self->retry_ms = now_ms(self) + RETRY_MS;
-            stale_retry(logd->chunks);
-        }
+    size_t left = stale_count(logd->chunks);
+    if (left != 0 && (now_ms(self) < self->retry_ms || sealer_round(logd->sealer) != 0)) {
         sealer_look(logd->sealer);
         return false;
     }
-    int error = stale_finish(logd->chunks);
-    if (error != 0 && !self->has_told) {
-        log_warn("an erasure waits for chunk files that cannot be read or deleted",
-                 "dir=%s/chunks error=%s remedy=\"stop logd, delete the files that adminctl fsck "
-                 "names, and start logd\"",
-                 logd->options.data_dir, err_name(error));
+    self->tries = left == self->left ? self->tries + 1 : 0;
+    self->left = left;
+    if (left != 0 && self->tries < TRIES_MAX) {
+        self->retry_ms = now_ms(self) + RETRY_MS;
+        stale_retry(logd->chunks);
+        sealer_look(logd->sealer);
+        return false;
     }
-    self->has_told = error != 0;
-    return error == 0;
+    bool was_stuck = self->is_stuck;
+    self->is_stuck = left != 0 || stale_finish(logd->chunks) != 0;
+    if (self->is_stuck && !was_stuck) {
+        log_warn(
+            "an erasure waits for chunk files that cannot be rewritten",
+            "dir=%s/chunks action=\"tried again\" remedy=\"free some space, and mend or remove "
+            "the records that adminctl stream verify --all names. If adminctl fsck names a "
+            "file that cannot be read, stop logd and delete the file\"",
+            logd->options.data_dir);
+    }
+    return true;
 }
 
 static void keys_begin(struct erase_round *self)
@@ -288,16 +301,19 @@ static void end(struct erase_round *self)
     struct logd *logd = self->logd;
     size_t streams = 0;
     STREAM_EACH (logd, stream) {
-        if (stream->erasure.in_round != 0 && stream_may_seal(stream)) {
+        if (stream->erasure.in_round != 0 && stream_may_seal(stream) && !self->is_stuck) {
             stream->erasure.here = stream->erasure.in_round;
             stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
             streams++;
         }
         stream->erasure.in_round = 0;
     }
-    self->cleaned = streams == self->streams ? self->upto : 0;
+    self->cleaned = streams == self->streams && !self->is_stuck ? self->upto : 0;
     self->stage = NULL;
     ++*self->rounds;
+    if (self->is_stuck) {
+        return;
+    }
     log_info("erased records have left this disk", "erasure=%" PRIu64 " streams=%zu ms=%" PRIu64,
              self->upto, streams, now_ms(self) - self->began_ms);
 }
@@ -368,6 +384,7 @@ bool erase_round_step(struct erase_round *self, erase_place *ret_place)
     }
     bool is_sweeping = sweep(self);
     *ret_place = self->stage != NULL ? self->stage->place
+                 : self->is_stuck    ? PLACE(CHUNKS)
                  : is_sweeping       ? PLACE(STORE)
                                      : PLACE(TURN);
     return self->stage != NULL || is_sweeping || is_due;

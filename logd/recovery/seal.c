@@ -442,7 +442,8 @@ void sealer_look(struct sealer *self)
     TURN_JOB("sealing");
     uint64_t since_ms = self->behind_ms != 0 ? self->behind_ms : loop_now_ms(self->logd->loop);
     self->behind_ms = is_behind(self->logd) ? since_ms : 0;
-    if (self->logd->options.seals) {
+    bool is_erasing = self->logd->release_before != 0 || stale_count(self->logd->chunks) != 0;
+    if (self->logd->options.seals || is_erasing) {
         survey_note(self->survey);
         joiner_note(self->joiner);
         begin_round(self);

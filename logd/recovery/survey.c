@@ -28,7 +28,9 @@ struct survey {
 uint64_t survey_blanks_below(const struct stream *stream)
 {
     bool is_uploaded = !stream->logd->lacks_store && !stream->spec.transient;
-    return is_uploaded ? stream->shipped.end : stream->next_offset;
+    /* An erasure may have become ready before the store was set. */
+    return is_uploaded ? max_u64(stream->shipped.end, stream->erasure.ready_end)
+                       : stream->next_offset;
 }
 
 uint64_t survey_waste_below(const struct stream *stream)

@@ -186,6 +186,11 @@ bool shipper_may_copy(const struct shipper *self, const struct stream *stream)
     return rewriter_uses(self->rewriter, stream) || auditor_uses(self->auditor, stream);
 }
 
+uint64_t shipper_mark(const struct shipper *self, const struct stream *stream)
+{
+    return uploader_mark(self->uploader, stream);
+}
+
 uint64_t shipper_round_ms(const struct shipper *self)
 {
     return self->began_ms;

@@ -28,6 +28,8 @@ void shipper_begin_round(struct shipper *self);
 bool shipper_is_cleaning(const struct shipper *self);
 /* May a new object with the stream's older records be on its way to the store? */
 bool shipper_may_copy(const struct shipper *self, const struct stream *stream);
+/* Calls uploader_mark. */
+uint64_t shipper_mark(const struct shipper *self, const struct stream *stream);
 /* The loop's time when the last round began; 0: there was none. */
 uint64_t shipper_round_ms(const struct shipper *self);
 

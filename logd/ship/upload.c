@@ -116,10 +116,7 @@ static void end(struct uploader *self, int error)
     loop_wake(self->logd->loop); /* look for the next one */
 }
 
-/* The mark for what this node uploads while it leads the stream. It changes with each start and
- * election. It also changes when the wall clock is set, because a virtual machine may be set back
- * together with its memory. */
-static uint64_t mark_of(const struct uploader *self, const struct stream *stream)
+uint64_t uploader_mark(const struct uploader *self, const struct stream *stream)
 {
     uint64_t facts[] = {stream->log_group, stream->term, *self->logd->count.clock_jumps};
     return hash_bytes(span_make(facts, sizeof(facts)), self->seed) | 1;
@@ -404,7 +401,7 @@ static void begin(struct uploader *self)
     }
     self->log_group = stream->log_group;
     self->from = stream->shipped.end;
-    self->mark = mark_of(self, stream);
+    self->mark = uploader_mark(self, stream);
     if (uuid_is_nil(&stream->shipped.key_id) && stream->repairs == 0) {
         look_for_earlier(self, stream);
     } else if (!keys_has(self->store, stream)) {
@@ -436,7 +433,7 @@ static bool go_on(struct uploader *self)
         self->stage != COMMITTING) {
         return false;
     }
-    if (!stream_may_upload(stream) || self->mark != mark_of(self, stream)) {
+    if (!stream_may_upload(stream) || self->mark != uploader_mark(self, stream)) {
         end(self, ERR_NOT_LEADER);
     } else if (self->stage == PROPOSING) {
         int error =

@@ -19,5 +19,9 @@ bool uploader_turn(struct uploader *self);
 void uploader_hurry(struct uploader *self, const struct stream *stream);
 /* Is it working with this stream? */
 bool uploader_uses(const struct uploader *self, const struct stream *stream);
+/* The mark for what this node uploads while it leads the stream. It changes with each start and
+ * election. It also changes when the wall clock is set, because a virtual machine may be set back
+ * together with its memory. */
+uint64_t uploader_mark(const struct uploader *self, const struct stream *stream);
 
 #endif

@@ -17,6 +17,15 @@ struct erasure_view erasure_fields(const struct stream *stream)
                                  .done = self->done};
 }
 
+int erasure_propose(struct stream *stream, struct erasure_view fields, uint64_t *ret_index)
+{
+    LOCAL_BUF(bytes);
+    loop_wake(stream->logd->loop);
+    return removal_propose(
+        stream, (struct entry_remove_view){.erasure = erasure_view_write(&bytes, &fields)},
+        ret_index);
+}
+
 static void take_fields(struct stream *stream, struct erasure_view fields)
 {
     struct erasure *self = &stream->erasure;

@@ -35,6 +35,8 @@ struct erasure_copier {
 
 /* The replicated fields, for the next entry or for a state. */
 struct erasure_view erasure_fields(const struct stream *stream);
+/* Propose an entry with these fields. Returns 0 or an error of removal_propose. */
+int erasure_propose(struct stream *stream, struct erasure_view fields, uint64_t *ret_index);
 /* Apply EntryRemove.erasure. If it has no index, this entry begins the erasure. */
 void erasure_apply(struct stream *stream, uint64_t index, struct span fields);
 void erasure_save(const struct stream *stream, struct buf *state);
