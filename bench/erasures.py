@@ -2,6 +2,7 @@
 import glob
 import os
 import time
+from collections.abc import Callable
 from functools import partial
 
 import large_jobs
@@ -14,7 +15,6 @@ from settings import Settings
 from small_program import STREAM
 
 KEYS, PARTS = 1000, 200  # the stream is published in so many parts
-QUIET_SECONDS = 20
 WORKS = {  # by column: the format of the keys for `seq`
     "keys in one place": "near.%g",
     "keys all over": "far.%g",
@@ -49,21 +49,23 @@ def columns_of(server: Railgun, store: str) -> dict[str, dict[str, str]]:
     publisher = SmallProgram(server, "railgun", server.port())
     disk = SmallProgram(server, "disk", os.path.join(server.folder, "bare"))
     chunks = server.path("data", "logd", "chunks")
-    columns = {}
-    for column, key_format in {"no erasure": "", **WORKS}.items():
+
+    def measure(job: Callable[[], None]) -> dict[str, str]:
         before = files(chunks), files(store)
         publisher.start_or_stop()
         disk.start_or_stop()
-        seconds = seconds_of(partial(erase, server, key_format) if key_format
-                             else partial(time.sleep, QUIET_SECONDS))
-        longest = publisher.start_or_stop()["longest"], disk.start_or_stop()["longest"]
-        columns[column] = {
-            "seconds": f"{seconds:.1f}",
-            "chunk files replaced": f"{len(before[0] - files(chunks))} of {len(before[0])}",
-            "objects replaced": f"{len(before[1] - files(store))} of {len(before[1])}",
-            "longest wait in ms, a small program's / the bare disk's":
-                " / ".join(f"{ms:.0f}" for ms in longest)}
-    return columns
+        seconds = seconds_of(job)
+        waits = publisher.start_or_stop(), disk.start_or_stop()
+        return {"seconds": f"{seconds:.0f}",
+                "chunk files replaced": f"{len(before[0] - files(chunks))} of {len(before[0])}",
+                "objects replaced": f"{len(before[1] - files(store))} of {len(before[1])}",
+                **{f"{name} wait in ms, a small program's / the bare disk's":
+                   " / ".join(f"{each[name]:.0f}" for each in waits) for name in ("p99", "longest")}}
+
+    columns = {column: measure(partial(erase, server, keys)) for column, keys in WORKS.items()}
+    # The longest wait grows with the time, so this column takes as long as the others.
+    seconds = max(int(cells["seconds"]) for cells in columns.values())
+    return columns | {"no erasure": measure(partial(time.sleep, seconds))}
 
 
 def on_one_node(settings: Settings) -> Section:
@@ -77,6 +79,7 @@ def on_one_node(settings: Settings) -> Section:
         fill(server, records)
         large_jobs.run(server, *server.ctl(), "store", "ship", "--timeout", "10m")
         erase(server, "none.%g")  # seals what the journal still has
+        os.sync()
         columns = columns_of(server, store)
     gigabytes = records * large_jobs.RECORD_BYTES / 1e9
     text = f"{KEYS:,} keys among {gigabytes:.0f} GB of random text, with a folder as object store."
