@@ -233,12 +233,6 @@ static bool setting_read(const char *word, Railgun__ClusterSettings *settings)
     return true;
 }
 
-static uint64_t given_erase_within_ms = UINT64_MAX;
-static const struct option_spec cluster_set_specs[] = {
-    {"erase-within", 0, OPTION_DURATION, &given_erase_within_ms, "TIME",
-     "the same as erase_within=TIME"},
-};
-
 static int cluster_set(struct ctl *ctl)
 {
     Railgun__ClusterSettings settings = RAILGUN__CLUSTER_SETTINGS__INIT;
@@ -250,14 +244,7 @@ static int cluster_set(struct ctl *ctl)
                              ctl->arguments[i]);
         }
     }
-    if (given_erase_within_ms != UINT64_MAX) {
-        if (settings.has_erase_within_ms) {
-            return ctl_usage("cluster set: give erase_within only once");
-        }
-        settings.has_erase_within_ms = 1;
-        settings.erase_within_ms = given_erase_within_ms;
-    }
-    bool changes = ctl->argument_count != 0 || settings.has_erase_within_ms;
+    bool changes = ctl->argument_count != 0;
     int result = send_request(ctl, RAILGUN__CLUSTER__OP__SET, &settings,
                               changes ? "change the settings" : "get the settings", &answer);
     if (result != 0) {
@@ -287,7 +274,6 @@ const struct command balance_commands[] = {
          "from 2 to 1000 (default 16).\ncopy_rate: how many bytes per second each node may copy "
          "for new or lagging replicas; balancing gets half of it; 1M to 16G (default "
          "64M).\nerase_within: an erasure is overdue after this time; 1s to 7d (default 15m).",
-     OPTIONS(cluster_set_specs),
      .arguments = {0, OPTIONS_ARGUMENTS_MAX},
      .run = cluster_set},
     {0},

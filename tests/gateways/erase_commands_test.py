@@ -330,7 +330,7 @@ def test_a_node_that_is_down_makes_an_erasure_overdue_until_it_returns(_: Node) 
             ctl(first, "stream ensure gone --replicas 1")
             ctl(first, "stream move s --to 1")
             ctl(first, "stream move gone --to 1")
-            ctl(first, "cluster set --erase-within 1s")
+            ctl(first, "cluster set erase_within=1s")
             second.signal_all(signal.SIGKILL)
             said = ctl(first, "stream erase s --wait --timeout 5s --yes s", 5)
             assert "node 2 (does not answer)" in said, said

@@ -134,7 +134,7 @@ class Erasure:
         self.mirror.up()
         maintenance.copy_all(world.node, self.mirror)
         for node in world.node, self.mirror:
-            node.insist("cluster", "set", "--erase-within", ERASE_WITHIN)
+            node.insist("cluster", "set", f"erase_within={ERASE_WITHIN}")
         self.writer.write_all()  # into chunks on the disks
         self.seal()
         maintenance.ship(world)
