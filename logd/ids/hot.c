@@ -268,8 +268,8 @@ static void heads_split(struct ids_hot *self)
     uint64_t level = self->level;
     uint64_t old = self->buckets - level;
     uint64_t place;
-    if (old + 2 * SPLIT_AHEAD < self->buckets) {
-        chain_prefetch(self, old + 2 * SPLIT_AHEAD, 0);
+    if (old + 2 * (size_t) SPLIT_AHEAD < self->buckets) {
+        chain_prefetch(self, old + 2 * (size_t) SPLIT_AHEAD, 0);
         chain_prefetch(self, old + SPLIT_AHEAD, 1);
     }
     uint32_t *ends[2] = {head_at(self, old), heads_add(self)};

@@ -122,7 +122,7 @@ def test_objects_of_a_history_that_was_given_up_are_deleted(_: Node) -> None:
         kept = publish(node, "s", "bob")
         ctl(node, "store ship")
         needed = set(store.rglob("*.rgc"))
-        with node.hang("logd"):
+        with node.hang("logd"), node.hang("raftd"):
             shutil.copytree(node.dir / "data", node.dir / "snapshot")
         publish(node, "s", "ann")
         ctl(node, "store ship")
