@@ -197,7 +197,7 @@ static int purge_and_erase(struct ctl *ctl, Railgun__Erase request, Railgun__Err
     return error != 0 ? error : erasure_begin(ctl, &request, &running->erased, ret_refusal);
 }
 
-/* A stream that refuses this is deleted all the same. */
+/* Erase all records before the deletion. A refusal does not prevent the deletion. */
 static int erase_one(struct ctl *ctl)
 {
     struct family *family = current_family(running, ctl);

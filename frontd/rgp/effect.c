@@ -57,7 +57,7 @@ struct effect {
     struct node *nodes;      /* the first one is this node */
     size_t count;
     unsigned open;
-    uint64_t raftd_link_id; /* when it began */
+    uint64_t raftd_link_id; /* of the session with raftd when this effect began */
     bool is_connecting;     /* nobody was asked yet */
     uint64_t connect_until_ms;
     bool is_relaying;

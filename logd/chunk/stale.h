@@ -23,8 +23,9 @@ void stale_mark_leftovers(struct chunks *self, bool (*counts)(void *ud, const st
 void stale_retry(struct chunks *self);
 /* The number of marked files. */
 size_t stale_count(const struct chunks *self);
-/* Call it when none is left. Returns 0 when their deletion is on stable storage; ERR_CORRUPT: a file
- * that cannot be read or deleted may have erased records; or an error of the file system. */
+/* Call it when no marked file is left. Returns 0 when their deletion is on stable storage;
+ * ERR_CORRUPT: a file that cannot be read or deleted may have erased records; or an error of the
+ * file system. */
 int stale_finish(struct chunks *self);
 
 #endif

@@ -1,6 +1,6 @@
-/* round: see the header. Owns the file with the number of the last finished erasure. Must write that
- * number only when everything before it is on stable storage. Destroys nothing itself: each stage
- * hurries a mechanism that keeps all other records. */
+/* round: see the header. Owns the file with the number of the last finished erasure. Must write
+ * that number only when everything before it is on stable storage. Destroys nothing itself: each
+ * stage hurries a mechanism that keeps all other records. */
 #include "logd/erase/round.h"
 
 #include "logd/chunk/stale.h"

@@ -29,7 +29,7 @@ void summaries_end_copy(struct stream *stream);
 /* Begin to rewrite each summary that has the key of a removed record. */
 void summaries_erase(struct stream *stream);
 bool summaries_are_erasing(const struct stream *stream);
-/* Make the deletion of replaced files durable. Returns false while files wait for their deletion. */
+/* Make the deletion of replaced files durable. Returns false while any such file is left. */
 bool summaries_sync_erased(struct logd *logd);
 
 /* The events of stream/listeners.h: */

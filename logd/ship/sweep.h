@@ -40,8 +40,8 @@ struct sweep_erasure {
     bool (*is_member)(void *ud, const struct uuid *disk);
     void *ud;
 };
-/* Let the next look begin a sweep for an erasure. It also takes the objects of disks that are not in
- * the cluster. */
+/* Let the next look begin a sweep for an erasure. That sweep also takes the objects of disks that
+ * have left the cluster. */
 void sweeper_erase(struct sweeper *self, struct sweep_erasure erasure);
 /* How has it ended? 0: no object has a part from before an unfinished erasure; ERR_AGAIN: some may;
  * ERR_INCOMPLETE: not yet. */

@@ -217,7 +217,7 @@ static const char *event_of(const struct catalog_stream *own, const struct catal
                : NULL;
 }
 
-/* Disks from before an erasure have the erased bytes again, so the erasure begins anew. */
+/* Repeat the erasure, because the restored disks are older and still have the erased bytes. */
 static void tell_erasure(const struct lost_changes *self, const struct catalog_stream *saved,
                          const char *name)
 {

@@ -195,7 +195,7 @@ int catalog_store_clear(struct catalog_store *self)
 
 /* --- saving --- */
 
-/* In `rows`, the key and the value follow it. */
+/* The head of an entry in `rows`. The key and the value follow the head. */
 struct catalog_store_row {
     enum catalog_store_table table;
     size_t key_size;

@@ -1,7 +1,7 @@
 /* A model of erasures (docs/internals/erasure.md): a table on two nodes with an object store. Nodes
- * crash and hand over at each step, replicas are copied anew, and the store loses objects. No kept
- * record may be lost on a disk or in a restore, and no erased one may be left when the erasure is
- * done. The model also breaks each rule, to show that the rule is needed. A set of offsets is a
+ * crash and leaders change at each step, replicas are rebuilt, and the store loses objects. No kept
+ * record may be lost on a disk or in a restore, and no erased record may be left when the erasure
+ * is done. The model also breaks each rule, to show that the rule is needed. A set of offsets is a
  * mask. */
 #include "common/base/rand.h"
 #include "tests/lib/test.h"
