@@ -256,8 +256,11 @@ void daemon_not_ready(struct daemon_context *context, const char *reason)
 
 void daemon_warn(struct daemon_context *context, const char *problem)
 {
-    if (context->sm.state == DAEMON_READY) {
-        (void) str_escape(span_of(problem), context->reason, sizeof(context->reason));
+    char escaped[sizeof(context->reason)];
+    (void) str_escape(span_of(problem), escaped, sizeof(escaped));
+    /* Each status wakes the service manager, and frontd calls this for each catalogue change. */
+    if (context->sm.state == DAEMON_READY && strcmp(escaped, context->reason) != 0) {
+        memcpy(context->reason, escaped, strlen(escaped) + 1);
         sd_send(&context->sd, "STATUS=ready%s%s", problem[0] != '\0' ? ", but: " : "",
                 context->reason);
     }

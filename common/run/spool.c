@@ -121,7 +121,6 @@ static struct job *job_add(struct spool *self, const struct spool_order *order)
         }
     }
     list_push_back(&self->jobs, &job->link);
-    (void) pthread_cond_broadcast(&self->changed);
     return job;
 }
 
@@ -133,9 +132,15 @@ int spool_run(struct spool *self, const struct spool_order *order)
     (void) pthread_mutex_lock(&self->lock);
     struct waiter waiter = {job_add(self, order), ERR_OVERLOADED};
     uint64_t end_us = self->moved_us + order->wait_us;
+    if (waiter.job != NULL) {
+        waiter.job->waiter = &waiter;
+    }
+    /* Wake the thread without the lock. Otherwise the thread would only wake to wait for it. */
+    (void) pthread_mutex_unlock(&self->lock);
+    (void) pthread_cond_broadcast(&self->changed);
+    (void) pthread_mutex_lock(&self->lock);
     const struct timespec end = {(time_t) (end_us / 1000000), (long) (end_us % 1000000 * 1000)};
     for (int error = 0; waiter.job != NULL && error == 0 && clock_now_us() < end_us;) {
-        waiter.job->waiter = &waiter;
         error = pthread_cond_timedwait(&self->changed, &self->lock, &end);
     }
     if (waiter.job != NULL) {
