@@ -81,6 +81,25 @@ TEST_WITHIN(a_leader_whose_raftd_hangs_does_not_use_old_settings, 180)
     ck_assert(!process_complained(&cluster.said, "not confirmed"));
 }
 
+/* frontd does not ask the nodes again for a revision that all of them have confirmed. */
+TEST_WITHIN(a_repeated_declaration_names_a_node_only_while_it_lacks_the_change, 120)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    char name[NAME_SIZE];
+    cluster_open_healthy(&cluster, 3);
+    make_on(&cluster, 1, "orders", "", name);
+    SHELL(&cluster, 0, "$A stream ensure %s", name);
+    cluster_hang(&cluster, 2, "raftd-0");
+    for (int i = 0; i < 3; i++) { /* only the first command changes the catalogue */
+        SHELL(&cluster, 0, "$A group ensure %s billing", name);
+        ck_assert(process_complained(&cluster.said, "not confirmed by node 3:"));
+    }
+    cluster_resume(&cluster, 2, "raftd-0");
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A group ensure %s billing", name) == 0 &&
+                           !process_complained(&cluster.said, "not confirmed"),
+                       LONG));
+}
+
 /* Add a user, and keep its connection string for this node in a file in the first node's folder. */
 static void add_user(struct cluster *cluster, int index, const char *name)
 {
