@@ -148,7 +148,8 @@ static void pause_described(struct errand *errand)
                    .group = span_of(self->group), .op = OP(SET_FLOOR), WITH(floor, first - 1),
                    WITH_MESSAGE(range, offset_range, .first = first, .last = first),
                    .has_note = true, .keep_ms = KEEP_MS);
-        errand_ask(errand, i, BODY(GROUP_CONTROL), buf_span(&body));
+        /* A commit needs `consume`, but the right to pause the group is enough here. */
+        errand_ask_as_server(errand, i, BODY(GROUP_CONTROL), buf_span(&body));
     }
     errand_then(errand, pause_pinned);
 }

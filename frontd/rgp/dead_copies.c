@@ -158,13 +158,13 @@ static void remove_some(struct errand *errand)
     if (ranges_count(self->copies) != 0) {
         VIEW_WRITE(&body, remove, .stream = buf_span(&self->dlq));
         take_ranges(self->copies, REMOVE__RANGES, &body);
-        errand_ask_as_server(errand, BODY(REMOVE), buf_span(&body));
+        errand_ask_as_server(errand, 0, BODY(REMOVE), buf_span(&body));
     } else if (ranges_count(self->letters) != 0) {
         VIEW_WRITE(&body, dead_letters, .stream = buf_span(&self->stream),
                    .group = buf_span(&self->group), .op = RAILGUN__DEAD_LETTERS__OP__DROP,
                    .stream_id = uuid_span(&self->stream_id));
         take_ranges(self->letters, DEAD_LETTERS__RANGES, &body);
-        errand_ask_as_server(errand, BODY(DEAD_LETTERS), buf_span(&body));
+        errand_ask_as_server(errand, 0, BODY(DEAD_LETTERS), buf_span(&body));
     }
     errand_then(errand, body.size != 0 ? remove_some : next_group);
 }
@@ -189,7 +189,7 @@ static void ask_letters(struct removal *self, uint64_t from)
     VIEW_WRITE(&body, dead_letters, .stream = buf_span(&self->stream),
                .group = buf_span(&self->group), .op = RAILGUN__DEAD_LETTERS__OP__LIST,
                .after = max_u64(from, next.first) - 1, .stream_id = uuid_span(&self->stream_id));
-    errand_ask_as_server(&self->errand, BODY(DEAD_LETTERS), buf_span(&body));
+    errand_ask_as_server(&self->errand, 0, BODY(DEAD_LETTERS), buf_span(&body));
     errand_then(&self->errand, on_letters);
 }
 
@@ -228,7 +228,7 @@ static void ask_matches(struct removal *self, const struct buf *stream, uint64_t
     VIEW_WRITE(&body, read, .stream = buf_span(stream), .key = request.key,
                .filter = request.filter, .takes_skips = true,
                WITH_MESSAGE(start, start, .offset = from));
-    errand_ask_as_server(&self->errand, BODY(READ), buf_span(&body));
+    errand_ask_as_server(&self->errand, 0, BODY(READ), buf_span(&body));
     errand_then(&self->errand, next);
 }
 
@@ -457,7 +457,7 @@ static void remove_records(struct errand *errand)
 {
     struct removal *self = removal_of(errand);
     if (self->is_for_erasure) {
-        errand_ask_as_server(errand, BODY(REMOVE), buf_span(&self->request));
+        errand_ask_as_server(errand, 0, BODY(REMOVE), buf_span(&self->request));
     } else {
         errand_ask(errand, 0, BODY(REMOVE), buf_span(&self->request));
     }
@@ -520,7 +520,7 @@ int dead_copies_take(struct session *session, const struct frame_view *view)
     struct remove_view request;
     struct span dlq;
     /* JetStream's gateway removes its own copies. The usual handler refuses a malformed request. */
-    if (session->is_on_errand || session->is_own_frame || session->has_marked_corrs ||
+    if (session->is_on_errand || session->has_marked_corrs ||
         remove_view_check(view->body, &request) != 0) {
         return 0;
     }

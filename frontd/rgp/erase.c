@@ -170,7 +170,7 @@ static void on_timers(struct errand *errand)
     }
     if (body.size != 0) {
         VIEW_WRITE(&body, remove, .stream = buf_span(&self->table), .stream_id = page.stream_id);
-        errand_ask_as_server(errand, BODY(REMOVE), buf_span(&body));
+        errand_ask_as_server(errand, 0, BODY(REMOVE), buf_span(&body));
     }
     self->at = page.next_offset;
     if (page.next_offset >= page.end_offset) {
@@ -184,7 +184,7 @@ static void read_timers(struct erasing *self)
     LOCAL_BUF(body);
     VIEW_WRITE(&body, read, .stream = buf_span(&self->table), .max_records = TIMERS_AT_ONCE,
                .takes_skips = true, WITH_MESSAGE(start, start, .offset = self->at));
-    errand_ask_as_server(&self->removal.errand, BODY(READ), buf_span(&body));
+    errand_ask_as_server(&self->removal.errand, 0, BODY(READ), buf_span(&body));
     errand_then(&self->removal.errand, on_timers);
 }
 
@@ -196,7 +196,7 @@ static void ask_end(struct errand *errand, const struct buf *stream, uint32_t wa
     VIEW_WRITE(&body, read, .stream = buf_span(stream), .max_records = 1, .wait_ms = wait_ms,
                .uncommitted = true,
                WITH_MESSAGE(start, start, .at = RAILGUN__START__AT__AT_LATEST));
-    errand_ask_as_server(errand, BODY(READ), buf_span(&body));
+    errand_ask_as_server(errand, 0, BODY(READ), buf_span(&body));
     errand_then(errand, next);
 }
 
@@ -230,7 +230,7 @@ static void ask_round(struct errand *errand)
     LOCAL_BUF(body);
     VIEW_WRITE(&body, read_state, .stream = buf_span(&erasing_of(errand)->table), .has_known = true,
                .head_only = true, .takes_jobs = true);
-    errand_ask_as_server(errand, BODY(READ_STATE), buf_span(&body));
+    errand_ask_as_server(errand, 0, BODY(READ_STATE), buf_span(&body));
     errand_then(errand, on_round);
 }
 
@@ -317,7 +317,7 @@ static void begin_erasure(struct erasing *self)
     VIEW_WRITE(&body, erase, .stream = buf_span(&self->removal.stream),
                .stream_id = uuid_span(&self->removal.stream_id), .hurries = self->hurries,
                .all = !self->removal.is_gone && erase_choice_is_by_content(self->choice));
-    errand_ask_as_server(&self->removal.errand, BODY(ERASE), buf_span(&body));
+    errand_ask_as_server(&self->removal.errand, 0, BODY(ERASE), buf_span(&body));
     errand_then(&self->removal.errand, on_begun);
 }
 

@@ -101,10 +101,10 @@ void errand_ask(struct errand *self, size_t tag, uint32_t type, struct span body
     job_ask(&job->job, (uint32_t) job->count++, 0, type, body, 0);
 }
 
-void errand_ask_as_server(struct errand *self, uint32_t type, struct span body)
+void errand_ask_as_server(struct errand *self, size_t tag, uint32_t type, struct span body)
 {
     self->job->job.sender = JOB_OF_SERVER;
-    errand_ask(self, 0, type, body);
+    errand_ask(self, tag, type, body);
     self->job->job.sender = JOB_OF_ERRAND;
 }
 

@@ -34,8 +34,8 @@ int errand_begin(struct errand *self, struct session *session, const struct fram
 
 /* The rest is for steps. Each ends with errand_then, errand_reply or errand_fail. */
 void errand_ask(struct errand *self, size_t tag, uint32_t type, struct span body);
-/* The same without a tag, for a request that needs none of the client's rights. */
-void errand_ask_as_server(struct errand *self, uint32_t type, struct span body);
+/* The same, for a request that needs none of the client's rights. */
+void errand_ask_as_server(struct errand *self, size_t tag, uint32_t type, struct span body);
 /* `next` also runs if nothing was asked. */
 void errand_then(struct errand *self, errand_step_fn *next);
 /* The client's request. */

@@ -129,6 +129,14 @@ def test_a_member_that_starts_during_the_pause_finds_all_offsets(node: Node) -> 
     assert asked.receive().topics[0][1][0][1] == 0
 
 
+def test_a_pause_needs_no_right_to_consume(node: Node) -> None:
+    create(node, managed=3)
+    assert Client(node).commit("managed", "managed", 0).error() == 0
+    login = node.adminctl("user", "add", "manager", "--role", "admin").strip()
+    script(node, f"group pause managed managed {ALL}", login=login)
+    assert result(node, "group info managed managed --partition 2")["is_paused"]
+
+
 def test_members_are_in_the_way_of_seek_and_delete(node: Node) -> None:
     prepare(node, "busy")
     member = join(node, "busy")

@@ -90,7 +90,7 @@ bool fanout_flush(struct fanout *self)
         bool lacks_window =
             frame->window_bytes != 0 &&
             session->publish_bytes > session->frontd->settings->publish_window_bytes;
-        session->is_on_errand = frame->sender == JOB_OF_ERRAND;
+        session->is_on_errand = frame->sender != JOB_OF_CLIENT;
         session->is_own_frame = frame->sender == JOB_OF_SERVER;
         const struct patience outer = session->patience;
         session->patience = frame->job != NULL ? frame->job->patience : (struct patience){0};

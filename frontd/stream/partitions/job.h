@@ -24,7 +24,7 @@ struct job_kind {
 enum job_sender {
     JOB_OF_CLIENT,
     JOB_OF_ERRAND, /* the client's rights; session.is_on_errand is set */
-    JOB_OF_SERVER, /* no rights are needed */
+    JOB_OF_SERVER, /* the same, but no rights are needed */
 };
 
 struct job {
