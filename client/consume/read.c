@@ -1,5 +1,5 @@
-/* read: reads a stream page by page, and requests pages ahead. Every Read asks for the same number
- * of records, N. The next Read begins N records later. If an answer has fewer than N records (large
+/* read: reads a stream page by page, and requests pages ahead. A Read asks for a number of records,
+ * N, and the next Read begins N records later. If an answer has fewer than N records (large
  * or damaged ones), all later Reads are dropped and sent again. A reader that leaves out records
  * has one Read at a time. So has that of a whole topic, which goes on with the server's cursor; its
  * end is PLACE_END. A reader belongs to its caller; only the pages are added by the I/O
@@ -26,10 +26,9 @@
 
 enum {
     READ_RECORDS_MAX = 65536,
-    READ_BYTES_MAX = 4 << 20, /* largest page */
+    READ_BYTES_MAX = 1 << 20, /* largest page; frontd reserves this much for each Read */
     /* The number of records to ask for is chosen so that a page usually has this size. */
-    READ_BYTES_USUAL = 256 << 10,
-    READ_BYTES_SELECTED = 1 << 20, /* largest page with a filter */
+    READ_BYTES_USUAL = 512 << 10,
     READ_RECORDS_FIRST = 4096,
     READ_PAGES_GROW = 32,
     READ_RETRY_US = 100 * 1000,
@@ -51,6 +50,7 @@ struct ask {
     struct call call;
     struct rg_reader *reader;
     struct rg_start from;
+    uint32_t records; /* that it asks for */
     bool is_answered; /* answered, but not used yet because an earlier Read is not answered */
 };
 
@@ -73,7 +73,7 @@ struct rg_reader {
     unsigned ask_count;
     uint32_t page_records; /* records to ask for */
     uint32_t page_bytes_max;
-    unsigned whole_pages;   /* complete pages since page_records was changed */
+    unsigned whole_pages;   /* complete pages since page_records has grown, or a page was short */
     uint32_t last_count;    /* records in the previous page */
     void (*wake)(void *ud); /* may be NULL */
     void *wake_ud;
@@ -115,7 +115,7 @@ static bool reader_foresee(struct rg_reader *self, struct rg_start *ret_from)
         return true;
     }
     const struct ask *last = reader_ask_at(self, self->ask_count - 1);
-    uint64_t next = last->from.value + self->page_records;
+    uint64_t next = last->from.value + last->records;
     if (last->from.at != RG_START_OFFSET || self->selection.size != 0 || self->has_gaps ||
         next >= atomic_load_explicit(&self->end, memory_order_relaxed)) {
         return false;
@@ -138,9 +138,7 @@ static void reader_go_on(struct rg_reader *self)
            self->page_count + self->ask_count < AHEAD_PAGES_MAX && self->ask_count < READS_MAX &&
            !self->has_failed && !self->client->is_closing && reader_foresee(self, &from)) {
         /* A Read that may wait gets a smaller page. */
-        bool may_wait = self->selection.size != 0 || self->has_gaps ? reader_has_seen_all(self)
-                                                                    : self->ask_count == 0;
-        reader_ask(self, from, may_wait ? reader_wait_ms(self) : 0);
+        reader_ask(self, from, reader_has_seen_all(self) ? reader_wait_ms(self) : 0);
     }
 }
 
@@ -164,29 +162,23 @@ static void reader_forget(struct rg_reader *self, unsigned number)
     }
 }
 
-/* Adjust the number of records to ask for. If the server returns fewer, for example at the end of a
- * stored batch, later Reads ask for that number, unless the previous page had more: the rest of a
- * large batch says nothing. It grows again only now and then, because each change drops the Reads
- * that were sent ahead. */
-static void reader_learn(struct rg_reader *self, const struct hot_delivery *head)
+/* Adjust the number of records to ask for, after the answer to a Read for `asked` records. If the
+ * server returns fewer, for example because it joins only so many small batches, later Reads ask
+ * for that number, unless the previous page had more. The number grows again only now and then,
+ * because each incomplete page drops the Reads that were sent ahead. */
+static void reader_learn(struct rg_reader *self, const struct hot_delivery *head, uint32_t asked)
 {
     uint64_t usual = READ_BYTES_USUAL / (head->batch.size / head->count + 1) + 1;
-    uint32_t records = self->page_records;
-    usual = min_u64(usual, READ_RECORDS_MAX);
-    if (head->count < records) {
-        uint32_t most = head->count > self->last_count ? head->count : self->last_count;
-        records = head->next_offset < head->end_offset && most < records ? most : records;
-    } else if (++self->whole_pages >= READ_PAGES_GROW && records < usual / 2) {
-        records = 2 * records;
-    } else if (records > 2 * usual) {
-        records = (uint32_t) usual;
-    }
-    self->last_count = head->count;
-    if (records != self->page_records) {
-        reader_forget(self, 0); /* the starts of these Reads were computed with the old number */
-        self->page_records = records;
+    uint64_t records = self->page_records;
+    if (head->count < asked && head->next_offset < head->end_offset) {
+        records = min_u64(records, max_u64(head->count, self->last_count));
+        self->whole_pages = 0;
+    } else if (head->count == asked && ++self->whole_pages == READ_PAGES_GROW) {
+        records *= 2;
         self->whole_pages = 0;
     }
+    self->last_count = head->count;
+    self->page_records = (uint32_t) min_u64(records, min_u64(usual, READ_RECORDS_MAX));
 }
 
 /* Call it before the reader moves behind the page. A reader that begins at an offset continues the
@@ -238,8 +230,9 @@ static int reader_place_page(struct rg_reader *self, struct span body, struct ho
 }
 
 /* Store the page that answers the first Read, which ends that Read. Returns 0 or ERR_PROTOCOL. */
-static int reader_put_page(struct rg_reader *self, struct call *call)
+static int reader_put_page(struct rg_reader *self, struct ask *ask)
 {
+    struct call *call = &ask->call;
     struct hot_delivery head;
     if (call->ret_field != RAILGUN__FRAME__BODY_READ_OK ||
         hot_read_ok_read(call->ret_body.bytes, &head) < 0 ||
@@ -278,7 +271,7 @@ static int reader_put_page(struct rg_reader *self, struct call *call)
     if (self->has_gaps && self->ask_count == 0) {
         self->page_records = (uint32_t) max_u64(self->page_records, READ_RECORDS_FIRST);
     } else if (self->selection.size == 0) {
-        reader_learn(self, &head);
+        reader_learn(self, &head, ask->records);
     }
     return 0;
 }
@@ -292,7 +285,7 @@ static void reader_answered(struct call *call)
     while (self->ask_count > 0 && reader_ask_at(self, 0)->is_answered && !self->has_failed) {
         struct ask *ask = reader_ask_at(self, 0);
         if (ask->call.result == 0) {
-            ask->call.result = reader_put_page(self, &ask->call);
+            ask->call.result = reader_put_page(self, ask);
         }
         if (ask->call.result < 0) {
             reader_forget(self, 1);
@@ -338,6 +331,7 @@ static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wa
     read.has_cursor |= self->first_end != 0;
     ask->reader = self;
     ask->from = from;
+    ask->records = self->page_records;
     ask->is_answered = false;
     ask->call.field = RAILGUN__FRAME__BODY_READ;
     ask->call.may_repeat = true;
@@ -497,7 +491,7 @@ int rg_reader_open_pinned(struct rg_client *client, const char *stream, const ui
     self->selection = selection;
     self->is_watcher = options != NULL && options->last_per_key;
     self->page_records = selection.size != 0 ? READ_RECORDS_MAX : READ_RECORDS_FIRST;
-    self->page_bytes_max = selection.size != 0 ? READ_BYTES_SELECTED : READ_BYTES_MAX;
+    self->page_bytes_max = READ_BYTES_MAX;
     if (options != NULL && options->last_per_key && options->key.size != 0) {
         self->page_bytes_max = 1; /* one record always comes; frontd reserves room for the page */
     }

@@ -192,6 +192,7 @@ static int plain_answer(struct reader *reader, uint64_t *ret_corrupt_last)
         struct stream_ask ask = {.offset = reader->offset,
                                  .records_max = (uint32_t) min_u64(reader->records_max, left),
                                  .bytes_max = reader->bytes_max,
+                                 .wants_all = reader->packed_codecs == 0,
                                  .packed_codecs = reader->packed_codecs};
         int error = read_rate_read_as(reader->stream, ask, &page, ret_corrupt_last);
         if (error != 0) {

@@ -406,8 +406,8 @@ static uint64_t count_slow_reads(const struct logd *logd)
     return *logd->count.cold_reads + *logd->count.unpacked;
 }
 
-/* Add the small batches that follow, as long as whole batches fit. Removed records between
- * them are not read. */
+/* Add the batches that follow and are smaller than whole_bytes, as long as they fit. Only with
+ * ask->wants_all is the last batch cut. Removed records between the batches are not read. */
 static void page_go_on(struct stream *self, struct stream_page *page, struct page_parts *parts,
                        const struct stream_ask *ask, uint64_t whole_bytes)
 {
@@ -421,7 +421,7 @@ static void page_go_on(struct stream *self, struct stream_page *page, struct pag
         const struct stored *stored;
         uint64_t ignored;
         if (offset >= end || (offset != next && count_slow_reads(self->logd) >= reads_max) ||
-            begins_larger_extent(self, offset, room, whole_bytes) ||
+            (!ask->wants_all && begins_larger_extent(self, offset, room, whole_bytes)) ||
             stream_find_stored(self, offset, &stored, &ignored) != 0) {
             return; /* the next page begins there, and returns the error */
         }
@@ -430,14 +430,13 @@ static void page_go_on(struct stream *self, struct stream_page *page, struct pag
         uint64_t bytes =
             must_unpack ? batch_plain_bytes(stored->batch.bytes) : stored->batch.bytes.size;
         struct unpacked_ask rest = {offset, UINT32_MAX, UINT64_MAX};
-        if (bytes >= whole_bytes || stored->base + stored->count > end ||
+        if (bytes >= whole_bytes || (!ask->wants_all && stored->base + stored->count > end) ||
             (is_packed && ask->is_scan) ||
             (must_unpack && (bytes > room || stream_unpack(self, &stored, rest) != 0))) {
             return;
         }
         struct chunk_batch part = {stored->base, stored->count, stored->ts_us, stored->batch.bytes};
-        if ((part.base != offset && chunk_batch_cut(&part, offset, end) != 0) ||
-            part.batch.size > room ||
+        if (chunk_batch_cut(&part, offset, end) != 0 || part.batch.size > room ||
             !page_add_time(page, (uint32_t) (offset - next), part.ts_us)) {
             return;
         }
@@ -489,6 +488,9 @@ static int page_join(struct stream_page *page, struct page_parts *parts)
 /* Batches of this size or more are not joined with others. */
 static uint64_t whole_bytes_of(const struct stream *self, const struct stream_ask *ask)
 {
+    if (ask->wants_all) {
+        return UINT64_MAX;
+    }
     if (ask->is_scan) {
         return SCAN_WHOLE_BYTES;
     }
@@ -540,6 +542,7 @@ int stream_read_as(struct stream *self, struct stream_ask ask, struct stream_pag
         *self->logd->count.unpacked != unpackings ? batch_plain_bytes(stored->batch.bytes) : 0;
     bool to_the_end = offset + page.count == stored->base + stored->count;
     bool is_alone = ask.is_scan && batch_is_packed(parts.slices[0].bytes);
+    ask.wants_all = ask.wants_all && parts.bytes * ask.records_max <= ask.bytes_max * page.count;
     uint64_t whole_bytes = whole_bytes_of(self, &ask);
     if (to_the_end && !is_alone && parts.bytes < whole_bytes) {
         page_go_on(self, &page, &parts, &ask, whole_bytes);

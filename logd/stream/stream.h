@@ -107,6 +107,9 @@ struct stream_ask {
     uint32_t records_max;
     uint64_t bytes_max;
     bool is_scan;
+    /* The reader has asked for the following pages already, so return all records_max records if
+     * they fit into bytes_max. Otherwise a page ends with a large batch, which saves a copy. */
+    bool wants_all;
     bool takes_rest;        /* of a first batch that must be unpacked, even beyond bytes_max */
     uint32_t packed_codecs; /* not for a scan: a bit for each codec that may stay packed */
     /* For a scan: a batch with only earlier timestamps may stay packed, as the whole page. */

@@ -111,6 +111,32 @@ CLIENT_TEST(pages_stay_large_after_the_small_rest_of_a_large_batch)
     ck_assert_uint_gt(fewest, STORED_BATCH / 2);
 }
 
+/* `ud` counts the Reads that may wait, although the reader knows of more records. */
+static bool count_needless_waits(struct fake *fake, const struct frame_view *view)
+{
+    uint64_t from = pb_find_varint(pb_find_bytes(view->body, READ__START), START__OFFSET);
+    *(unsigned *) fake->ud +=
+        from < fake->next_offset && pb_find_varint(view->body, READ__WAIT_MS) != 0;
+    return false;
+}
+
+/* The server gives a Read that may wait a smaller page. */
+CLIENT_TEST(only_a_read_at_the_end_may_wait)
+{
+    static unsigned needless;
+    FAKE_SET(fake, ud, &needless);
+    FAKE_SET(fake, next_offset, 101);
+    fake_handle(fake, BODY(READ), count_needless_waits);
+    struct rg_reader *reader = NULL;
+    ck_assert_int_eq(rg_reader_open(client, "s", from_first, &reader), 0);
+    for (uint64_t offset = 1; offset <= 100; offset++) {
+        expect_record(reader, offset);
+    }
+    rg_reader_close(&reader);
+    fake_handle(fake, BODY(READ), NULL);
+    ck_assert_uint_eq(needless, 0);
+}
+
 CLIENT_TEST(reading_begins_at_the_given_start)
 {
     FAKE_SET(fake, next_offset, 50);

@@ -82,7 +82,7 @@ TEST_WITH(node, small_batches_are_joined_and_cut_by_the_asked_sizes)
         (void) check(node, &(struct wish){.at = 1}, 1, 200);
         (void) check(node, &(struct wish){.at = 4, .offset = 5}, 5, 196);
         (void) check(node, &(struct wish){.at = 4, .offset = 5, .records = 3}, 5, 3);
-        (void) check(node, &(struct wish){.at = 4, .offset = 5, .records = 7}, 5, 6);
+        (void) check(node, &(struct wish){.at = 4, .offset = 5, .records = 7}, 5, 7);
         (void) check(node, &(struct wish){.at = 4, .offset = 5, .records = 26}, 5, 26);
         (void) check(node, &(struct wish){.at = 4, .offset = 200}, 200, 1);
         (void) check(node, &(struct wish){.at = 4, .offset = 11, .bytes = 1}, 11, 1);
@@ -120,6 +120,22 @@ TEST_WITH(node, a_large_batch_is_returned_without_a_copy)
         ck_assert_uint_eq(page.count, 10);
         ck_assert_uint_eq(page.base_offset, 1500);
         stream_page_release(&page);
+        forget_tail(node);
+    }
+}
+
+/* A client asks for the next pages before it has this one. A short page would make it ask again. */
+TEST_WITH(node, a_page_has_all_asked_records_of_large_batches_if_they_fit)
+{
+    for (uint64_t first = 1; first < 4000; first += 1000) {
+        (void) node_publish(node, NODE_STREAM, first, 1000, 300);
+    }
+    for (unsigned cold = 0; cold < 2; cold++) {
+        (void) check(node, &(struct wish){.at = 4, .offset = 1, .records = 1500}, 1, 1500);
+        (void) check(node, &(struct wish){.at = 4, .offset = 900, .records = 2200}, 900, 2200);
+        /* these do not fit, so the page ends with its batch and is not copied */
+        (void) check(node, &(struct wish){.at = 4, .offset = 1, .records = 4000}, 1, 1000);
+        node_check_records(node, NODE_STREAM, 1, 4001, 0);
         forget_tail(node);
     }
 }
