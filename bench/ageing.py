@@ -6,6 +6,7 @@ import subprocess
 import time
 from collections.abc import Callable
 
+import dead_letters
 import made_up_chunks
 import plain_clients as plain
 import report
@@ -126,6 +127,7 @@ ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]]
     "deleted-streams": ("streams that were deleted for good", (2_800, 28_000), deleted_streams),
     "chunk-files": ("chunk files of 8 MiB, made up", (120_000, 1_200_000), many_chunk_files),
     "keys": ("keys in a stream, after a restart", (600_000, 6_000_000), many_keys),
+    "dead-letters": ("scattered dead letters", dead_letters.SIZES, dead_letters.measure),
 }
 
 

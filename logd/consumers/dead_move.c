@@ -315,8 +315,7 @@ static uint64_t load_some(struct loading *self, const struct dead_letters *lette
 static void load_batch(struct loading *self)
 {
     const struct dead_list *dying = &group_replicated(self->hosted->group)->dead.dying;
-    for (size_t i = 0; i < dying->count; i++) {
-        const struct dead_letters *letters = &dying->items[i];
+    DEAD_LIST_EACH (letters, dying, 0) {
         for (uint64_t at = letters->first; at <= letters->last;) {
             uint64_t next = load_some(self, letters, at);
             if (next == at || self->hosted->progress.noted != 0 ||
@@ -346,8 +345,8 @@ static void move_failed(struct groups *groups, struct hosted *hosted, int error)
     const struct dead_list *dying = &state->dead.dying;
     groups_note(groups, hosted,
                 &(struct event){.type = RAILGUN__EVENT__TYPE__DLQ_ERROR,
-                                .first = dying->count > 0 ? dying->items[0].first : 0,
-                                .last = dying->count > 0 ? dying->items[0].last : 0,
+                                .first = dead_list_lowest(dying),
+                                .last = dying->count > 0 ? dead_list_from(dying, 0)->last : 0,
                                 .count = dying->total,
                                 .detail = span_of(err_name(error))});
     log_warn("the dead-letter stream does not take messages",

@@ -9,7 +9,7 @@
 uint64_t groups_dying_first(const struct hosted *hosted)
 {
     const struct dead_list *dying = &group_replicated(hosted->group)->dead.dying;
-    return dying->count > 0 ? dying->items[0].first : UINT64_MAX;
+    return dying->count > 0 ? dead_list_lowest(dying) : UINT64_MAX;
 }
 
 void groups_dead_applied(struct groups *self, struct hosted *hosted)

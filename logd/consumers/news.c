@@ -17,7 +17,7 @@ static size_t size_of(const struct group_state *state)
 
 static uint64_t dead_first(const struct group_state *state)
 {
-    return state->dead.dead.count != 0 ? state->dead.dead.items[0].first : 0;
+    return dead_list_lowest(&state->dead.dead);
 }
 
 void news_note_all(struct hosted *hosted)

@@ -43,15 +43,14 @@ static void append_dlqs(struct hosted *hosted, const struct dead_list *list, str
                         struct buf *state)
 {
     struct hash64 *newest = hash64_new();
-    for (size_t i = 0; i < list->count; i++) {
-        struct dead_letters *letters = &list->items[i];
+    DEAD_LIST_EACH (letters, list, 0) {
         const struct dead_letters *other = hash64_get(newest, letters->dlq_log_group + 1);
         if (other == NULL || other->dlq_first < letters->dlq_first) {
-            (void) hash64_put(newest, letters->dlq_log_group + 1, letters); /* returns `other` */
+            /* returns `other` */
+            (void) hash64_put(newest, letters->dlq_log_group + 1, (void *) (uintptr_t) letters);
         }
     }
-    for (size_t i = 0; i < list->count; i++) {
-        const struct dead_letters *letters = &list->items[i];
+    DEAD_LIST_EACH (letters, list, 0) {
         if (hash64_get(newest, letters->dlq_log_group + 1) != letters) {
             continue;
         }

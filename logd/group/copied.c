@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
+#include "logd/group/dead_list.h"
 #include "logd/group/patch.h"
 #include "logd/group/rules.h"
 
@@ -23,14 +24,19 @@ static uint64_t shifted(uint64_t time, uint64_t ahead)
 
 static void translate_dlqs(struct dead_list *list, struct view_list dlqs)
 {
-    for (size_t i = 0; i < list->count; i++) {
-        uint64_t there = list->items[i].dlq_log_group;
-        uint64_t here = there != 0 ? DLQ_MISSING : 0;
+    struct dead_list translated = {0};
+    DEAD_LIST_EACH (letters, list, 0) {
+        struct dead_letters copy = *letters;
+        copy.dlq_log_group = letters->dlq_log_group != 0 ? DLQ_MISSING : 0;
         VIEW_EACH (copied_dlq, dlq, dlqs) {
-            here = dlq.log_group == there && dlq.here != 0 ? dlq.here : here;
+            if (dlq.log_group == letters->dlq_log_group && dlq.here != 0) {
+                copy.dlq_log_group = dlq.here;
+            }
         }
-        list->items[i].dlq_log_group = here;
+        dead_list_put(&translated, &copy);
     }
+    dead_list_release(list);
+    *list = translated;
 }
 
 static void translate_note(struct group_state *self, uint64_t ahead_us)

@@ -49,8 +49,9 @@ static void die_run(struct group_state *self, const struct dead_letters *letters
     struct dead_letters part = *letters;
     dead_list_cut(&dead->reopened, first, last, &again);
     uint64_t at = first;
-    for (size_t i = 0; i <= again.count; i++) {
-        const struct dead_letters *before = i < again.count ? &again.items[i] : NULL;
+    const struct dead_letters *before = NULL;
+    do {
+        before = dead_list_from(&again, at);
         uint64_t until = before != NULL ? before->first - 1 : last;
         if (at <= until) {
             part.first = at;
@@ -69,7 +70,7 @@ static void die_run(struct group_state *self, const struct dead_letters *letters
             dead_list_put(&dead->dying, &part);
             at = before->last + 1;
         }
-    }
+    } while (before != NULL);
     dead_list_release(&again);
 }
 
@@ -99,8 +100,8 @@ void group_state_moved(struct group_state *self, uint64_t first, uint64_t last, 
 {
     struct dead_list cut = {0};
     dead_list_cut(&self->dead.dying, first, last, &cut);
-    for (size_t i = 0; i < cut.count; i++) {
-        struct dead_letters letters = cut.items[i];
+    DEAD_LIST_EACH (moved, &cut, 0) {
+        struct dead_letters letters = *moved;
         if (dlq_first == 0) {
             self->gap_records += letters.last - letters.first + 1;
             continue;
@@ -121,8 +122,7 @@ void group_state_reopen(struct group_state *self, uint64_t first, uint64_t last)
     struct group_dead *dead = &self->dead;
     struct dead_list cut = {0};
     dead_list_cut(&dead->dead, first, last, &cut);
-    for (size_t i = 0; i < cut.count; i++) {
-        const struct dead_letters *letters = &cut.items[i];
+    DEAD_LIST_EACH (letters, &cut, 0) {
         group_state_uncover(self, letters->first, letters->last);
         dead_list_put(&dead->reopened, letters);
         group_state_try(self, letters->first, letters->last,
@@ -173,8 +173,7 @@ void dead_letters_append(struct buf *out, uint32_t number, const struct dead_let
 
 static void append_moved(struct buf *out, uint32_t number, const struct dead_list *list)
 {
-    for (size_t i = 0; i < list->count; i++) {
-        const struct dead_letters *letters = &list->items[i];
+    DEAD_LIST_EACH (letters, list, 0) {
         size_t buried = pb_begin(out, number);
         VIEW_WRITE(out, buried, WITH(first, letters->first), WITH(last, letters->last),
                    .dlq_first = letters->dlq_first, .reason = letters->reason,
@@ -188,8 +187,8 @@ static void append_moved(struct buf *out, uint32_t number, const struct dead_lis
 
 void group_dead_encode(const struct group_dead *self, struct buf *out)
 {
-    for (size_t i = 0; i < self->dying.count; i++) {
-        dead_letters_append(out, GROUP_STATE__DYING, &self->dying.items[i]);
+    DEAD_LIST_EACH (letters, &self->dying, 0) {
+        dead_letters_append(out, GROUP_STATE__DYING, letters);
     }
     append_moved(out, GROUP_STATE__DEAD, &self->dead);
     append_moved(out, GROUP_STATE__REOPENED, &self->reopened);
@@ -331,8 +330,7 @@ int group_dead_apply(struct group_state *self, const struct entry_acks__of_group
 static bool all_settled(const struct group_state *self, const struct dead_list *list,
                         bool is_settled)
 {
-    for (size_t i = 0; i < list->count; i++) {
-        const struct dead_letters *letters = &list->items[i];
+    DEAD_LIST_EACH (letters, list, 0) {
         struct range run;
         bool is_pending = next_pending(self, letters->first, letters->last, &run);
         bool is_whole = is_pending && run.first == letters->first && run.last == letters->last;
@@ -346,8 +344,7 @@ static bool all_settled(const struct group_state *self, const struct dead_list *
 bool group_dead_invariant(const struct group_state *self)
 {
     const struct group_dead *dead = &self->dead;
-    for (size_t i = 0; i < dead->dying.count; i++) {
-        const struct dead_letters *letters = &dead->dying.items[i];
+    DEAD_LIST_EACH (letters, &dead->dying, 0) {
         if (dead_list_count_in(&dead->dead, letters->first, letters->last) > 0) {
             return false;
         }

@@ -51,9 +51,8 @@ struct dead_letters {
 
 /* Ranges in order of offset, without overlap. A zeroed struct is empty. */
 struct dead_list {
-    struct dead_letters *items;
+    struct ranges *index; /* each value points to a struct dead_letters; NULL: the list is empty */
     size_t count;
-    size_t capacity;
     uint64_t total; /* messages in all ranges */
     size_t text_bytes;
 };
@@ -61,6 +60,12 @@ struct dead_list {
 void dead_list_release(struct dead_list *self);
 /* Returns the first range that ends at or after `offset`, or NULL. */
 const struct dead_letters *dead_list_from(const struct dead_list *self, uint64_t offset);
+/* Visit the ranges that end at or after `offset`. The list must not change meanwhile. */
+#define DEAD_LIST_EACH(letters, list, offset)                                                      \
+    for (const struct dead_letters *letters = dead_list_from((list), (offset)); letters != NULL;   \
+         letters = dead_list_from((list), letters->last + 1))
+/* Returns the lowest offset; 0: the list is empty. */
+uint64_t dead_list_lowest(const struct dead_list *self);
 /* Returns the range that contains `offset`, or NULL. */
 const struct dead_letters *dead_list_find(const struct dead_list *self, uint64_t offset);
 /* How many offsets of [first, last] the list contains. */

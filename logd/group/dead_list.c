@@ -1,10 +1,12 @@
-/* dead_list: a sorted list of ranges of dead letters. Owns copies of their texts. Adjacent ranges
- * that differ only in their offsets are joined. */
+/* dead_list: a sorted list of ranges of dead letters. Owns the ranges and copies of their texts.
+ * Adjacent ranges that differ only in their offsets are joined. The list is a tree, so a change of
+ * one range takes O(log n), wherever the range is. */
 #include "logd/group/dead_list.h"
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/base/search.h"
+#include "common/base/minmax.h"
+#include "common/base/ranges_walk.h"
 
 static size_t text_size(const char *text)
 {
@@ -27,27 +29,38 @@ void dead_letters_release(struct dead_letters *letters)
     MEM_FREE(letters->consumer);
 }
 
+static struct dead_letters *letters_of(const struct range *entry)
+{
+    return (struct dead_letters *) (uintptr_t) entry->value;
+}
+
 void dead_list_release(struct dead_list *self)
 {
-    for (size_t i = 0; i < self->count; i++) {
-        dead_letters_release(&self->items[i]);
+    if (self->index != NULL) {
+        RANGE_WALK (entry, self->index) {
+            dead_letters_release(letters_of(entry));
+            mem_free(letters_of(entry));
+        }
     }
-    mem_free(self->items);
+    ranges_destroy(&self->index);
     *self = (struct dead_list){0};
 }
 
-/* The index of the first range that ends at or after `offset`; `count` if there is none. */
-static size_t dead_list_index(const struct dead_list *self, uint64_t offset)
+static struct dead_letters *first_from(const struct dead_list *self, uint64_t offset)
 {
-    size_t at;
-    SEARCH_SORTED(at, self->count, self->items[at].last < offset);
-    return at;
+    struct range entry;
+    bool is_found = self->index != NULL && ranges_find_from(self->index, offset, &entry);
+    return is_found ? letters_of(&entry) : NULL;
 }
 
 const struct dead_letters *dead_list_from(const struct dead_list *self, uint64_t offset)
 {
-    size_t i = dead_list_index(self, offset);
-    return i < self->count ? &self->items[i] : NULL;
+    return first_from(self, offset);
+}
+
+uint64_t dead_list_lowest(const struct dead_list *self)
+{
+    return self->count != 0 ? first_from(self, 0)->first : 0;
 }
 
 const struct dead_letters *dead_list_find(const struct dead_list *self, uint64_t offset)
@@ -59,12 +72,11 @@ const struct dead_letters *dead_list_find(const struct dead_list *self, uint64_t
 uint64_t dead_list_count_in(const struct dead_list *self, uint64_t first, uint64_t last)
 {
     uint64_t count = 0;
-    for (size_t i = dead_list_index(self, first); i < self->count && self->items[i].first <= last;
-         i++) {
-        const struct dead_letters *letters = &self->items[i];
-        uint64_t from = letters->first > first ? letters->first : first;
-        uint64_t until = letters->last < last ? letters->last : last;
-        count += until - from + 1;
+    DEAD_LIST_EACH (letters, self, first) {
+        if (letters->first > last) {
+            break;
+        }
+        count += min_u64(letters->last, last) - max_u64(letters->first, first) + 1;
     }
     return count;
 }
@@ -92,46 +104,52 @@ static char *text_copy(const char *text)
     return text != NULL && text[0] != '\0' ? mem_strdup(text) : NULL;
 }
 
-static void dead_list_insert(struct dead_list *self, size_t at, const struct dead_letters *letters)
+/* Add a copy of the range, without joining it. */
+static struct dead_letters *dead_list_insert(struct dead_list *self,
+                                             const struct dead_letters *letters)
 {
-    MEM_GROW(self->items, self->count, self->capacity, 4);
-    memmove(&self->items[at + 1], &self->items[at], (self->count - at) * sizeof *self->items);
-    self->items[at] = *letters;
-    self->items[at].error = text_copy(letters->error);
-    self->items[at].consumer = text_copy(letters->consumer);
+    struct dead_letters *item = MEM_NEW(struct dead_letters);
+    *item = *letters;
+    item->error = text_copy(letters->error);
+    item->consumer = text_copy(letters->consumer);
+    self->index = self->index != NULL ? self->index : ranges_new();
+    ranges_set(self->index, item->first, item->last, (uintptr_t) item);
     self->count++;
-    self->text_bytes += letters_text_size(&self->items[at]);
+    self->text_bytes += letters_text_size(item);
+    return item;
 }
 
-static void dead_list_remove(struct dead_list *self, size_t at, size_t count)
+/* Free a range to which the index no longer points. */
+static void dead_list_free(struct dead_list *self, struct dead_letters *item)
 {
-    if (count == 0) {
-        return;
-    }
-    for (size_t i = at; i < at + count; i++) {
-        self->text_bytes -= letters_text_size(&self->items[i]);
-        dead_letters_release(&self->items[i]);
-    }
-    memmove(&self->items[at], &self->items[at + count],
-            (self->count - at - count) * sizeof *self->items);
-    self->count -= count;
+    self->count--;
+    self->text_bytes -= letters_text_size(item);
+    dead_letters_release(item);
+    mem_free(item);
+}
+
+static void dead_list_extend(struct dead_list *self, struct dead_letters *item, uint64_t last)
+{
+    ranges_set(self->index, item->last + 1, last, (uintptr_t) item);
+    item->last = last;
 }
 
 void dead_list_put(struct dead_list *self, const struct dead_letters *letters)
 {
-    INVARIANT(letters->first <= letters->last);
-    size_t at = dead_list_index(self, letters->first);
-    INVARIANT(at == self->count || self->items[at].first > letters->last);
+    INVARIANT(letters->first != 0 && letters->first <= letters->last);
+    struct dead_letters *item = first_from(self, letters->first - 1);
+    bool is_before = item != NULL && item->last < letters->first;
+    struct dead_letters *next = is_before ? first_from(self, letters->first) : item;
+    INVARIANT(next == NULL || next->first > letters->last);
     self->total += letters_length(letters);
-    if (at > 0 && letters_continues(&self->items[at - 1], letters)) {
-        at--;
-        self->items[at].last = letters->last;
+    if (is_before && letters_continues(item, letters)) {
+        dead_list_extend(self, item, letters->last);
     } else {
-        dead_list_insert(self, at, letters);
+        item = dead_list_insert(self, letters);
     }
-    if (at + 1 < self->count && letters_continues(&self->items[at], &self->items[at + 1])) {
-        self->items[at].last = self->items[at + 1].last;
-        dead_list_remove(self, at + 1, 1);
+    if (next != NULL && letters_continues(item, next)) {
+        dead_list_extend(self, item, next->last);
+        dead_list_free(self, next);
     }
 }
 
@@ -146,60 +164,65 @@ static struct dead_letters letters_from(const struct dead_letters *letters, uint
     return part;
 }
 
+/* Remove the part [first, last] of one range. */
+static void dead_list_cut_part(struct dead_list *self, struct dead_letters *item, uint64_t first,
+                               uint64_t last)
+{
+    struct dead_letters rest = letters_from(item, last + 1, item->last);
+    bool has_rest = last < item->last;
+    self->total -= ranges_clear_range(self->index, first, last);
+    if (first > item->first) {
+        item->last = first - 1;
+        if (has_rest) {
+            (void) dead_list_insert(self, &rest); /* returns the new range */
+        }
+    } else if (has_rest) {
+        *item = rest;
+    } else {
+        dead_list_free(self, item);
+    }
+}
+
 void dead_list_cut(struct dead_list *self, uint64_t first, uint64_t last, struct dead_list *ret_cut)
 {
-    size_t at = dead_list_index(self, first);
-    size_t whole = at; /* ranges from `whole` on are removed completely */
-    size_t whole_count = 0;
-    while (at < self->count && self->items[at].first <= last) {
-        struct dead_letters *letters = &self->items[at];
-        uint64_t from = letters->first > first ? letters->first : first;
-        uint64_t until = letters->last < last ? letters->last : last;
-        struct dead_letters part = letters_from(letters, from, until);
+    struct dead_letters *item;
+    while (first <= last && (item = first_from(self, first)) != NULL && item->first <= last) {
+        struct dead_letters part =
+            letters_from(item, max_u64(item->first, first), min_u64(item->last, last));
         if (ret_cut != NULL) {
             dead_list_put(ret_cut, &part);
         }
-        self->total -= until - from + 1;
-        if (from > letters->first && until < letters->last) { /* the cut lies inside one range */
-            struct dead_letters rest = letters_from(letters, until + 1, letters->last);
-            letters->last = from - 1;
-            dead_list_insert(self, at + 1, &rest);
-            return;
-        }
-        if (from > letters->first) {
-            letters->last = from - 1;
-            whole = at + 1;
-        } else if (until < letters->last) {
-            *letters = letters_from(letters, until + 1, letters->last);
-        } else {
-            whole_count++;
-        }
-        at++;
+        dead_list_cut_part(self, item, part.first, part.last);
+        first = part.last + 1;
     }
-    dead_list_remove(self, whole, whole_count);
+    if (self->count == 0) {
+        ranges_destroy(&self->index);
+    }
 }
 
 void dead_list_remove_lowest(struct dead_list *self, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        self->total -= letters_length(&self->items[i]);
+        dead_list_cut(self, 0, first_from(self, 0)->last, NULL);
     }
-    dead_list_remove(self, 0, count);
 }
 
 bool dead_list_invariant(const struct dead_list *self)
 {
-    uint64_t total = 0;
+    const struct dead_letters *previous = NULL;
     size_t text_bytes = 0;
-    for (size_t i = 0; i < self->count; i++) {
-        const struct dead_letters *letters = &self->items[i];
-        if (letters->first == 0 || letters->first > letters->last ||
-            (i > 0 && (self->items[i - 1].last >= letters->first ||
-                       letters_continues(&self->items[i - 1], letters)))) {
+    if (self->index == NULL) {
+        return self->count == 0 && self->total == 0 && self->text_bytes == 0;
+    }
+    RANGE_WALK (entry, self->index) {
+        const struct dead_letters *letters = letters_of(entry);
+        if (letters->first == 0 || letters->first != entry->first || letters->last != entry->last ||
+            (previous != NULL && letters_continues(previous, letters))) {
             return false;
         }
-        total += letters_length(letters);
         text_bytes += letters_text_size(letters);
+        previous = letters;
     }
-    return total == self->total && text_bytes == self->text_bytes;
+    return ranges_invariant(self->index) && ranges_count(self->index) == self->count &&
+           ranges_total(self->index) == self->total && text_bytes == self->text_bytes;
 }

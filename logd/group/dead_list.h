@@ -1,4 +1,4 @@
-/* dead_list: changes lists of dead letters. Only for dead.c; everyone else reads them with the
+/* dead_list: changes lists of dead letters. Only for this room; everyone else reads them with the
  * functions of dead.h. */
 #ifndef LOGD_GROUP_DEAD_LIST_H
 #define LOGD_GROUP_DEAD_LIST_H

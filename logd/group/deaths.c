@@ -112,7 +112,7 @@ uint64_t group_dying_count(const struct group *self)
 uint64_t group_dying_lowest(const struct group *self)
 {
     const struct group_dead *dead = &self->state.dead;
-    uint64_t lowest = dead->dying.count != 0 ? dead->dying.items[0].first : 0;
+    uint64_t lowest = dead_list_lowest(&dead->dying);
     struct range run;
     bool has_decided = dead->decided != NULL && ranges_lowest(dead->decided, &run);
     return has_decided && (lowest == 0 || run.first < lowest) ? run.first : lowest;

@@ -148,10 +148,10 @@ static void pending_collect(struct pending_list *list, const struct ranges *map,
 static void pending_collect_dying(struct pending_list *list, const struct dead_list *dying,
                                   uint64_t after, size_t max)
 {
-    for (size_t i = 0, found = 0; i < dying->count && found < max; i++) {
-        const struct dead_letters *letters = &dying->items[i];
-        if (letters->last <= after) {
-            continue;
+    size_t found = 0;
+    DEAD_LIST_EACH (letters, dying, min_u64(after, GROUP_OFFSET_MAX) + 1) {
+        if (found == max) {
+            break;
         }
         pending_add(list, &(struct group_pending){
                               .first = max_u64(letters->first, after + 1),

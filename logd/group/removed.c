@@ -103,8 +103,7 @@ static uint64_t count_replayed(const struct offset_set *removed, const struct gr
 {
     const struct dead_list *list = &self->state.dead.reopened;
     uint64_t count = 0;
-    for (size_t i = 0; i < list->count; i++) {
-        const struct dead_letters *letters = &list->items[i];
+    DEAD_LIST_EACH (letters, list, 0) {
         count += offset_set_count(removed, letters->first, min_u64(letters->last + 1, end));
     }
     return count;

@@ -6,10 +6,10 @@
 
 enum { RANGES_IN_ENTRY = 1024 };
 
-static void remove_letters(struct ranges *offsets, const struct dead_list *letters)
+static void remove_letters(struct ranges *offsets, const struct dead_list *list)
 {
-    for (size_t i = 0; i < letters->count; i++) {
-        ranges_clear_range(offsets, letters->items[i].first, letters->items[i].last);
+    DEAD_LIST_EACH (letters, list, 0) {
+        ranges_clear_range(offsets, letters->first, letters->last);
     }
 }
 

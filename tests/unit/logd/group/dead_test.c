@@ -58,7 +58,7 @@ TEST(dying_messages_count_as_acknowledged)
     ck_assert_uint_eq(state.floor, 8);
     ck_assert_uint_eq(state.dead.dying.total, 4);
     ck_assert_uint_eq(state.dead.dying.count, 1);
-    ck_assert_str_eq(state.dead.dying.items[0].error, "bad");
+    ck_assert_str_eq(dead_list_from(&state.dead.dying, 0)->error, "bad");
     ck_assert_uint_eq(ranges_total(state.attempts), 12);
 }
 
@@ -169,6 +169,36 @@ TEST(of_too_many_dead_letters_the_lowest_are_forgotten)
     ck_assert_ptr_null(dead_list_find(&state.dead.dead, 2));
     ck_assert_ptr_nonnull(dead_list_find(&state.dead.dead, 2 * (GROUP_DEAD_MAX + 1)));
     ck_assert(group_state_invariant(&state));
+}
+
+/* An array would move the later ranges for each change, and so take quadratic time. */
+TEST(scattered_dead_letters_come_and_go_without_moving_the_others)
+{
+    enum { COUNT = GROUP_DEAD_MAX - 1, STEP = 7919 }; /* they have no common divisor */
+    const uint64_t highest = 2 * (COUNT + 1);
+    struct group_state state CLOSED_BY(group_state_release);
+    group_state_init(&state, 7);
+    die(&state, highest, highest);
+    move_dead(&state, highest, highest, highest);
+    const struct dead_letters *kept = dead_list_find(&state.dead.dead, highest);
+    for (uint64_t i = 0; i < COUNT; i++) {
+        uint64_t offset = 2 * (i * STEP % COUNT + 1);
+        group_state_die(&state, &(struct dead_letters){.first = offset, .last = offset});
+    }
+    ck_assert_uint_eq(state.dead.dying.count, COUNT);
+    move_dead(&state, 1, highest - 1, 1);
+    ck_assert_uint_eq(state.dead.dead.count, COUNT + 1);
+    ck_assert_ptr_eq(dead_list_find(&state.dead.dead, highest), kept);
+    for (uint64_t i = 0; i < COUNT; i++) {
+        uint64_t offset = 2 * (i * STEP % COUNT + 1);
+        group_state_reopen(&state, offset, offset);
+        ck_assert_uint_eq(dead_list_find(&state.dead.reopened, offset)->dlq_first, offset);
+    }
+    ck_assert(group_state_invariant(&state));
+    ck_assert_uint_eq(state.dead.reopened.total, COUNT);
+    ck_assert_ptr_eq(dead_list_from(&state.dead.dead, 0), kept);
+    group_state_ack(&state, 1, highest);
+    ck_assert_ptr_null(state.dead.reopened.index);
 }
 
 /* --- encoding --- */

@@ -135,8 +135,8 @@ TEST(a_message_becomes_a_dead_letter_at_exactly_max_failed)
     group_blame(group, span_of("second"), span_of("a"));
     ck_assert_int_eq(handle(group, &a, GROUP_NACK, 1, 3), 0);
     expect_dying(group, 2, 2, RAILGUN__DEAD__REASON__MAX_FAILED, 2, 3);
-    ck_assert_str_eq(group_replicated(group)->dead.dying.items[0].error, "second");
-    ck_assert_str_eq(group_replicated(group)->dead.dying.items[0].consumer, "a");
+    ck_assert_str_eq(dead_list_from(&group_replicated(group)->dead.dying, 0)->error, "second");
+    ck_assert_str_eq(dead_list_from(&group_replicated(group)->dead.dying, 0)->consumer, "a");
     ck_assert_int_eq(handle(group, &a, GROUP_ACK, 2, 2), ERR_ALREADY);
     expect_page(group, 4, 1, 1);
     expect_page(group, 4, 3, 3);

@@ -370,7 +370,10 @@ static void replay(struct world *self)
 {
     const struct group_dead *dead = &group_replicated(self->group)->dead;
     if (dead->dead.count > 0) {
-        const struct dead_letters *letters = &dead->dead.items[below(self, dead->dead.count)];
+        const struct dead_letters *letters = dead_list_from(&dead->dead, 0);
+        for (uint64_t skipped = below(self, dead->dead.count); skipped > 0; skipped--) {
+            letters = dead_list_from(&dead->dead, letters->last + 1);
+        }
         group_note_replayed(self->group, letters->first, letters->last);
     }
     if (dead->dying.count > 0) {

@@ -474,7 +474,7 @@ TEST(copied_group_continues_with_acks_delays_and_dead_letters)
     ck_assert_uint_eq(rig.delivery_count, 0);
     pass_ms(HOUR_MS + 1000);
     ck_assert(rig.delivery_count == 1 && rig.deliveries[0].last == 1);
-    ck_assert_uint_eq(group()->dead.dead.items[0].dlq_log_group, RIG_DEAD);
+    ck_assert_uint_eq(dead_list_from(&group()->dead.dead, 0)->dlq_log_group, RIG_DEAD);
     STREAM(COPY);
     ck_assert_int_eq(copy(whole), 1);
 }
@@ -491,7 +491,7 @@ TEST(copied_group_finds_dead_letter_streams_by_name)
         ck_assert_int_eq(copy_state((struct group_state_view){.floor = 1, .dead_view = &letter},
                                     (struct copied_group_view){.dlqs_view = &dlq}),
                          1);
-        ck_assert_uint_eq(group()->dead.dead.items[0].dlq_log_group,
+        ck_assert_uint_eq(dead_list_from(&group()->dead.dead, 0)->dlq_log_group,
                           i == 0 ? UINT64_MAX / 2 : RIG_DEAD);
     }
 }

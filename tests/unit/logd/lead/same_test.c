@@ -379,8 +379,7 @@ static void check_copies(uint64_t group, const struct dead_list *letters)
     (void) snprintf(name, sizeof(name), "group-%" PRIu64, group);
     const struct deadletter_origin origin = {
         .stream = span_of("orders"), .group = span_of(name), .stream_id = span_of(id)};
-    for (size_t i = 0; i < letters->count; i++) {
-        const struct dead_letters *range = &letters->items[i];
+    DEAD_LIST_EACH (range, letters, 0) {
         for (uint64_t at = range->first; range->dlq_first != 0 && at <= range->last; at++) {
             struct stream_page page;
             uint64_t corrupt_last;
