@@ -6,6 +6,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
+#include "logd/stream/single_read.h"
 #include "logd/stream/wants.h"
 
 enum {
@@ -377,8 +378,8 @@ static int page_begin(struct stream *self, struct stream_page *page, struct page
     uint32_t records = stored->count;
     uint32_t skip = (uint32_t) (ask->offset - stored->base);
     if (!is_packed && (skip > 0 || records > ask->records_max || bytes.size > bytes_max)) {
-        error = batch_slice(bytes, skip, ask->records_max, bytes_max, &bytes, &records);
-        if (error != 0) {
+        if ((skip > 0 && single_read_seek(self->logd, &stored->batch, skip, &bytes) != 0) ||
+            batch_slice(bytes, 0, ask->records_max, bytes_max, &bytes, &records) != 0) {
             return ERR_CORRUPT; /* the batch was checked before it was stored */
         }
         if (records > stored->count - skip) {
@@ -524,9 +525,9 @@ int stream_read_as(struct stream *self, struct stream_ask ask, struct stream_pag
     if (error != 0) {
         return error;
     }
-    /* *ret_page is written only on success. */
-    struct stream_page page;
-    struct page_parts parts;
+    /* *ret_page is written only on success. Clearing these two would take 20 KiB for each read. */
+    struct stream_page page __attribute__((uninitialized));
+    struct page_parts parts __attribute__((uninitialized));
     page.base_offset = offset;
     page.count = 0;
     page.time_count = 0;

@@ -12,6 +12,7 @@ enum {
     PIECE_BYTES = 4096,
     WALK_RECORDS_MAX = 256,    /* in memory, so many are passed faster than a piece is read */
     MAPS_BYTES_MAX = 16 << 20, /* enough for a journal of the default size */
+    SOUGHT_MS = 1000,
 };
 
 struct piece {
@@ -33,6 +34,12 @@ struct map {
 struct single_reads {
     struct hash64 *maps; /* by the position of the extent */
     uint64_t bytes;
+    /* Where single_read_seek has ended. The reference keeps the batch's address from being used
+     * again; the timer drops it. */
+    struct slice sought;
+    struct span rest;
+    uint32_t passed; /* records before `rest` */
+    struct wheel_timer timer;
 };
 
 static uint64_t map_bytes(const struct map *map)
@@ -53,11 +60,49 @@ static void map_drop(struct single_reads *self, struct map *map)
     map_free(hash64_remove(self->maps, map->extent.position));
 }
 
+static void forget_sought(void *ud)
+{
+    struct single_reads *self = ud;
+    slice_release(&self->sought);
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    forget_sought(ud);
+}
+
 struct single_reads *single_reads_new(struct logd *logd)
 {
     struct single_reads *self = OWNER_NEW(logd->owner, struct single_reads);
     self->maps = owner_hash64(logd->owner, map_free);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->owner, forget_sought, self);
     return self;
+}
+
+int single_read_seek(struct logd *logd, const struct slice *batch, uint32_t skip,
+                     struct span *ret_rest)
+{
+    struct single_reads *self = logd->single_reads;
+    if (self->sought.bytes.data != batch->bytes.data ||
+        self->sought.bytes.size != batch->bytes.size || self->passed > skip) {
+        slice_release(&self->sought);
+        self->sought = slice_ref(batch);
+        self->rest = batch->bytes;
+        self->passed = 0;
+        loop_timer_ensure(logd->loop, &self->timer, SOUGHT_MS);
+    }
+    struct span record;
+    uint32_t count;
+    int error = batch_slice(self->rest, skip - self->passed, 1, 1, &record, &count);
+    if (error != 0) {
+        return error;
+    }
+    self->rest = span_after(self->rest, (size_t) (record.data - self->rest.data));
+    self->passed = skip;
+    *ret_rest = self->rest;
+    return 0;
 }
 
 static void map_add(struct map *map, struct piece piece)

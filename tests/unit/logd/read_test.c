@@ -6,6 +6,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/pb.h"
 #include "logd/records/tail.h"
+#include "logd/stream/single_read.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/node_lib.h"
 
@@ -275,4 +276,34 @@ TEST_WITH(node, stream_info_reports_the_numbers_of_a_stream)
     ck_assert_uint_eq(meta_number(info, 12), NODE_STREAM);
     ck_assert_uint_eq(meta_number(info, 14), 1);
     ck_assert_uint_eq(meta_number(info, 15), 21); /* the configuration and twenty batches */
+}
+
+static void check_seek(struct node *node, const struct slice *batch, uint32_t skip,
+                       const uint8_t *expected)
+{
+    struct span rest;
+    ck_assert_int_eq(single_read_seek(node->logd, batch, skip, &rest), 0);
+    ck_assert_ptr_eq(rest.data, expected);
+    ck_assert_ptr_eq(rest.data + rest.size, batch->bytes.data + batch->bytes.size);
+}
+
+TEST(scattered_reads_of_a_batch_do_not_walk_its_beginning_again)
+{
+    enum { COUNT = 1000 };
+    struct node node CLOSED_BY(node_release);
+    struct slice batch CLOSED_BY(slice_release) = batch_make("r", 1, COUNT, 20);
+    struct slice other CLOSED_BY(slice_release) = batch_make("s", 1, COUNT, 20);
+    size_t size = batch.bytes.size / COUNT;
+    struct span rest;
+    node_begin(&node);
+    check_seek(&node, &batch, 7, batch.bytes.data + 7 * size);
+    check_seek(&node, &other, 9, other.bytes.data + 9 * size);
+    check_seek(&node, &batch, 500, batch.bytes.data + 500 * size);
+    check_seek(&node, &batch, 3, batch.bytes.data + 3 * size);
+    for (uint32_t skip = 3; skip < COUNT; skip += 2) {
+        check_seek(&node, &batch, skip, batch.bytes.data + skip * size);
+        memset(payload_data(batch.owner), 0xff, skip * size); /* a second walk would fail */
+    }
+    ck_assert_int_eq(single_read_seek(node.logd, &batch, COUNT, &rest), ERR_PROTOCOL);
+    node_stop(&node);
 }
