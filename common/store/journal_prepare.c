@@ -34,7 +34,8 @@ enum {
     KEPT_STEP_BYTES = 4 << 20, /* check at once if so much more must be kept free */
     FILL_STEP_BYTES = 1 << 20,
     /* The writer's syncs wait for each step. So after a step, the preparer pauses until the writer
-     * has written a quarter as much, within these limits. */
+     * has written a quarter as much, within these limits. An idle writer gets the shortest pause,
+     * so the zeros are written soon after the load that has caused them. */
     FILL_PAUSE_MS_MIN = 2,
     FILL_PAUSE_MS_MAX = 100,
     FILL_WRITER_BYTES = FILL_STEP_BYTES / 4,
@@ -444,13 +445,14 @@ static bool preparer_keeps_filling(struct journal *self)
 {
     bool has_room = journal_prepare_has_room(self, 0);
     pthread_mutex_lock(&self->lock);
+    bool is_idle = self->stats.bytes == self->preparer.seen_bytes; /* since the last step */
     bool go_on = outwait_bulk_locked(self) && !self->next_urgent && !self->is_stopping_preparer;
     bool has_other_work = !has_room || atomic_load(&self->is_full) ||
                           (atomic_load(&self->wipe.is_on) && !self->wipe.is_clean) ||
                           !list_is_empty(&self->finished) || !list_is_empty(&self->released);
     uint64_t until_bytes = self->stats.bytes + FILL_WRITER_BYTES;
     go_on = go_on && pause_filling_locked(self, FILL_PAUSE_MS_MIN);
-    if (go_on && !has_other_work && self->stats.bytes < until_bytes) {
+    if (go_on && !is_idle && !has_other_work && self->stats.bytes < until_bytes) {
         self->preparer.wake_bytes = until_bytes;
         go_on = pause_filling_locked(self, FILL_PAUSE_MS_MAX - FILL_PAUSE_MS_MIN);
         self->preparer.wake_bytes = 0;

@@ -229,6 +229,21 @@ TEST_WITH(trio, a_trickle_does_not_save_many_producers_and_a_crash_forgets_none)
     trio_check_records(trio, MANY + 4);
 }
 
+/* A save rewrites all producers of the stream. */
+TEST_WITH(trio, a_long_trickle_after_many_producers_rarely_saves_them)
+{
+    struct node *node = &trio->nodes[0].node;
+    trickle_after_many_producers(trio);
+    finish_save(node);
+    uint64_t saves = *node->logd->count.saves;
+    for (uint64_t number = MANY + 3; number < MANY + 43; number++) {
+        ck_assert_uint_eq(publish(trio, number, number), number);
+        trio_agree(trio);
+        save_after_hours(node, 0);
+    }
+    ck_assert_uint_le(*node->logd->count.saves - saves, 2);
+}
+
 TEST_WITH(trio, a_large_state_is_saved_for_a_release_at_a_stop_and_at_the_tenth_checkpoint)
 {
     trickle_after_many_producers(trio);

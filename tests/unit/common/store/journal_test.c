@@ -350,6 +350,47 @@ TEST(spare_files_are_deleted_when_the_disk_is_full)
     ck_assert(lib_eventually(has_no_spare, &dir));
 }
 
+/* A disk that stores nothing but the headers of files, and never waits. */
+static ssize_t write_headers(void *ud, int fd, const struct iovec *parts, int count,
+                             uint64_t position)
+{
+    (void) ud;
+    size_t size = 0;
+    for (int i = 0; i < count; i++) {
+        size += parts[i].iov_len;
+    }
+    return position == 0 ? pwritev(fd, parts, count, 0) : (ssize_t) size;
+}
+
+static int sync_nothing(void *ud, int fd)
+{
+    (void) ud;
+    (void) fd;
+    return 0;
+}
+
+static bool has_second_file(void *ud)
+{
+    return lib_exists(*(const char **) ud, "0000000002.jnl");
+}
+
+/* With a long pause after each step, the zeros would still be written long after the load. */
+TEST(an_idle_journal_finishes_its_next_file)
+{
+    const char *dir = test_folder();
+    struct fs_ops ops = {.pwritev = write_headers, .fdatasync = sync_nothing};
+    struct journal_options options = lib_options(dir);
+    struct journal *journal CLOSED_BY(journal_close) = NULL;
+    options.ops = &ops;
+    options.file_bytes = 128 << 20;
+    ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
+    /* The next file is begun when an eighth of the first one, which has 8 MiB, is full. */
+    for (uint64_t index = 1; index <= 60; index++) {
+        lib_fill(journal, 1, index, 1, 20000);
+    }
+    ck_assert(lib_eventually(has_second_file, &dir));
+}
+
 /* A disk that has room only without the spare files in the folder `ud`. */
 static int allocate_without_spares(void *ud, int fd, uint64_t position, uint64_t size)
 {
