@@ -13,7 +13,12 @@
 #include "common/base/text.h"
 #include "common/base/str.h"
 
-enum { DEPTH_MAX = 32, NAME_MAX_SIZE = 255, LOAD_STEP = 16 << 10 };
+enum {
+    DEPTH_MAX = 32,
+    MEMBERS_MAX = 256, /* of one group: libconfig compares each new key with all earlier keys */
+    NAME_MAX_SIZE = 255,
+    LOAD_STEP = 16 << 10,
+};
 
 #define LETTERS_AND_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 #define NAME_BYTES         LETTERS_AND_DIGITS "_-.*"
@@ -229,6 +234,11 @@ static config_setting_t *setting_add(struct parser *self, config_setting_t *pare
     config_setting_t *setting = name != NULL ? config_setting_get_member(parent, name) : NULL;
     if (setting != NULL && type == CONFIG_TYPE_GROUP && config_setting_is_group(setting)) {
         return setting;
+    }
+    if (name != NULL && config_setting_length(parent) == MEMBERS_MAX) {
+        self->line = line;
+        buf_printf(self->problem, "more than %d keys in one group", MEMBERS_MAX);
+        return NULL;
     }
     const char *reason = setting != NULL ? "is given twice" : "is not a key";
     setting = setting == NULL ? config_setting_add(parent, name, type) : NULL;

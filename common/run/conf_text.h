@@ -15,6 +15,7 @@
 int conf_text_load(int fd, size_t size_max, struct buf *out);
 
 /* Parse a text. All values in the tree are strings, numbers in decimal. `[ ]` is a list like `( )`.
+ * A group has at most 256 keys.
  * Returns 0, and the caller frees the result with config_destroy; or ERR_BAD_FORMAT, with the
  * reason in `problem` and its line in *ret_line. */
 int conf_text_parse(struct span text, config_t *ret_config, unsigned *ret_line,

@@ -100,3 +100,22 @@ TEST(what_cannot_be_read_is_refused_with_its_line)
         buf_release(&problem);
     }
 }
+
+TEST(a_group_with_too_many_keys_is_refused_at_the_first_excess_key)
+{
+    static const char *const forms[][2] = {{"", ""}, {"a = ({", ""}, {"", "a.b."}};
+    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+        LOCAL_BUF(text);
+        LOCAL_BUF(problem);
+        config_t config;
+        unsigned line = 0;
+        buf_append_text(&text, forms[i][0]);
+        for (unsigned key = 0; key < 30000; key++) {
+            buf_printf(&text, "%skey%u = 1;\n", forms[i][1], key);
+        }
+        ck_assert_int_eq(conf_text_parse(buf_span(&text), &config, &line, &problem),
+                         ERR_BAD_FORMAT);
+        ck_assert_str_eq(buf_text(&problem), "more than 256 keys in one group");
+        ck_assert_uint_eq(line, 257);
+    }
+}
