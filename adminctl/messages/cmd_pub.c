@@ -287,12 +287,15 @@ static void pub_once(struct pub *self, struct lines *lines, struct rg_bytes fenc
                 &expect);
 }
 
-/* An error is reported when the next line is read. */
+/* A line that is too long counts, too. Other errors are reported when the next line is read. */
 static void skip_lines(struct pub *self, struct lines *lines)
 {
     struct span line;
-    while (self->lines < self->skip && lines_next(lines, &line) == 1) {
-        self->lines++;
+    for (; self->lines < self->skip; self->lines++) {
+        int got = lines_next(lines, &line);
+        if (got != 1 && got != ERR_TOO_LARGE) {
+            return;
+        }
     }
 }
 

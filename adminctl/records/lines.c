@@ -31,17 +31,20 @@ void lines_release(struct lines *self)
     buf_release(&self->text);
 }
 
-/* Wait for input. Returns false if we were asked to stop and there is no input. A signal may come
- * just before the wait, so the flag is also checked periodically. */
+/* Wait for input. Returns false if reading must end, even if there is input: a line may never end.
+ * A signal may come just before the wait, so the flag is also checked periodically. */
 static bool lines_wait(const struct lines *self)
 {
     struct pollfd input = {.fd = self->fd, .events = POLLIN};
-    while (self->is_stopped != NULL && poll(&input, 1, LOOK_MS) <= 0) {
-        if (self->is_stopped()) {
-            return false;
+    if (self->until_ms != 0 && (ctl_now_ms() >= self->until_ms || poll(&input, 1, LOOK_MS) <= 0)) {
+        return false;
+    }
+    while (self->is_stopped != NULL && !self->is_stopped()) {
+        if (poll(&input, 1, LOOK_MS) > 0) {
+            return true;
         }
     }
-    return true;
+    return self->is_stopped == NULL;
 }
 
 void lines_note_encoding(const struct lines *self, const char *source)
@@ -166,28 +169,20 @@ int lines_next(struct lines *self, struct span *ret_line)
     }
 }
 
-static bool always(void)
-{
-    return true;
-}
-
 bool lines_count_rest(struct lines *self, uint64_t *ret_count)
 {
     struct stat info;
     struct span line;
-    uint64_t until_ms = ctl_now_ms() + COUNT_MS;
     bool is_file = fstat(self->fd, &info) == 0 && S_ISREG(info.st_mode);
     int got = 1;
     *ret_count = 0;
-    if (!is_file) {
-        self->is_stopped = always; /* do not wait for more input */
-    }
-    while (got != 0 && (is_file || ctl_now_ms() < until_ms)) {
+    self->until_ms = is_file ? 0 : ctl_now_ms() + COUNT_MS;
+    while (got != 0) {
         got = lines_next(self, &line);
         if (got < 0 && got != ERR_TOO_LARGE) {
             return false;
         }
         *ret_count += got != 0;
     }
-    return got == 0 && !self->was_stopped;
+    return !self->was_stopped;
 }

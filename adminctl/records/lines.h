@@ -19,7 +19,7 @@ struct lines {
     /* Borrowed; may be set after lines_init. Without a delimiter, the whole input is one line, and
      * an empty input is one empty line. */
     struct span delimiter;
-    /* When this returns true, lines_next waits for no more input, leaves out an incomplete line and
+    /* When this returns true, lines_next reads no more input, leaves out an incomplete line and
      * reports the end. May be set after lines_init. NULL: wait as long as necessary. */
     bool (*is_stopped)(void);
     /* The input is text: skip a UTF-8 byte order mark. Not for payloads, which may begin with any
@@ -28,12 +28,13 @@ struct lines {
     bool has_bom;          /* the first line began with a byte order mark */
     bool has_lone_returns; /* the first line has a \r before its end */
     bool at_end;
-    bool has_returns; /* a line ended with "\r\n", and was returned with the \r */
-    bool was_stopped; /* the end was caused by is_stopped */
-    bool is_handed;   /* a line was returned or dropped */
-    bool is_cut;      /* the current line is too long, and its beginning was dropped */
-    size_t start;     /* where the next line starts in `text` */
-    size_t scanned;   /* no delimiter begins between `start` and here */
+    bool has_returns;  /* a line ended with "\r\n", and was returned with the \r */
+    bool was_stopped;  /* the end was caused by is_stopped or until_ms */
+    bool is_handed;    /* a line was returned or dropped */
+    bool is_cut;       /* the current line is too long, and its beginning was dropped */
+    size_t start;      /* where the next line starts in `text` */
+    size_t scanned;    /* no delimiter begins between `start` and here */
+    uint64_t until_ms; /* lines_count_rest reads a pipe only until then; 0: no limit */
     struct buf text;
 };
 
@@ -49,7 +50,8 @@ void lines_init_text(struct lines *self, struct span text);
  * there is no memory for the line; ERR_USAGE: all lines of the input end with \r alone, so
  * they would become one payload. lines_note_encoding explains that. */
 int lines_next(struct lines *self, struct span *ret_line);
-/* Count the remaining lines. Returns false if that would mean waiting for input. */
+/* Count the remaining lines. Returns false if that would mean waiting for input, or if a pipe or
+ * device does not end within a second. */
 bool lines_count_rest(struct lines *self, uint64_t *ret_count);
 
 /* Warn if the lines are payloads, and the input began with a byte order mark or with a line

@@ -152,9 +152,34 @@ TEST(a_read_error_is_not_taken_for_the_end)
     (void) close(fd);
 }
 
-static bool always(void)
+static unsigned reads_until_stop;
+
+static bool stops_after_reads(void)
 {
-    return true;
+    return reads_until_stop-- == 0;
+}
+
+TEST(a_line_without_end_is_not_read_after_a_stop)
+{
+    struct lines lines;
+    lines_init(&lines, open("/dev/zero", O_RDONLY | O_CLOEXEC));
+    lines.is_stopped = stops_after_reads;
+    reads_until_stop = 3;
+    expect_end(&lines);
+    (void) close(lines.fd);
+    lines_release(&lines);
+}
+
+TEST(the_lines_after_a_line_without_end_are_not_counted)
+{
+    struct lines lines;
+    struct span line;
+    uint64_t rest = 0;
+    lines_init(&lines, open("/dev/zero", O_RDONLY | O_CLOEXEC));
+    ck_assert_int_eq(lines_next(&lines, &line), ERR_TOO_LARGE);
+    ck_assert(!lines_count_rest(&lines, &rest));
+    (void) close(lines.fd);
+    lines_release(&lines);
 }
 
 TEST(stopping_ends_the_wait_and_drops_an_incomplete_line)
@@ -163,7 +188,8 @@ TEST(stopping_ends_the_wait_and_drops_an_incomplete_line)
     struct lines lines;
     ck_assert_int_eq(pipe(ends), 0);
     lines_init(&lines, ends[0]);
-    lines.is_stopped = always;
+    lines.is_stopped = stops_after_reads;
+    reads_until_stop = 1;
     give(ends[1], "one\nha");
     expect(&lines, "one");
     expect_end(&lines); /* although the other end of the pipe is still open */
@@ -320,7 +346,8 @@ TEST(a_payload_that_begins_like_a_byte_order_mark_is_kept_and_does_not_wait)
         struct lines lines;
         ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
         lines_init(&lines, ends[0]);
-        lines.is_stopped = always;
+        lines.is_stopped = stops_after_reads;
+        reads_until_stop = 1;
         give(ends[1], payloads[i]);
         give(ends[1], "\n");
         expect(&lines, payloads[i]);
