@@ -1,9 +1,11 @@
 /* dlq ls: the dead letters of a group, a stream or a namespace, each with the beginning of its
  * record. A record that cannot be read must not hide its dead letter. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/words.h"
@@ -13,7 +15,13 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
-enum { PAGE_LETTERS = 1000, CELL_BYTES = 40, JSON_BYTES = 1024 };
+enum {
+    PAGE_LETTERS = 1000,
+    CELL_BYTES = 40,
+    JSON_BYTES = 1024,
+    READ_BYTES = 256 << 10,
+    GAP_MAX = 32, /* reading so many unwanted records costs as much as another request */
+};
 
 static uint64_t given_after;
 static uint64_t given_limit = UINT64_MAX;
@@ -29,28 +37,28 @@ struct letters {
     int exit_code;    /* of the first group that was left out */
 };
 
-/* Returns a record in *ret_page, or NULL. */
-static const Railgun__Record *read_one(struct letters *self, const char *stream, uint64_t offset,
-                                       Railgun__ReadOk **ret_page)
-{
-    uint64_t hash = hash_bytes(span_of(stream), 0);
-    if (offset == 0 || stream[0] == '\0' || hash64_get(self->unreadable, hash) != NULL) {
-        return NULL;
-    }
-    Railgun__Start start = {MESSAGE(start), WITH(at, RAILGUN__START__AT__AT_OFFSET),
-                            WITH(offset, offset)};
-    Railgun__Read request = {MESSAGE(read), .stream = borrowed(stream), .start = &start,
-                             WITH(max_records, 1)};
-    int error = ASK_QUIETLY(self->ctl, &request, ret_page, NULL);
-    if (error != 0 && error != ERR_OUT_OF_RANGE && error != ERR_CORRUPT) {
-        (void) hash64_put(self->unreadable, hash, self); /* it was not in the set */
-        ctl_note("cannot read the records in stream '%s': %s", stream, err_name(error));
-    }
-    const Railgun__ReadOk *page = *ret_page;
-    bool is_found = error == 0 && page->base_offset == offset && page->batch != NULL &&
-                    page->batch->n_records != 0 && page->n_times != 0;
-    return is_found ? page->batch->records[0] : NULL;
-}
+/* A dead letter, and what is shown of its record. */
+struct row {
+    const Railgun__DeadLetter *letter;
+    const char *dlq_stream;
+    /* where the record is sought: first in the dead-letter stream, then in the stream itself */
+    const char *stream;
+    uint64_t offset;
+    bool is_found;
+    uint64_t ts_us; /* of the copy; 0: there is no copy */
+    size_t bytes;
+    struct buf key;
+    struct buf payload;
+};
+
+/* Rows that seek their records, in order of stream and offset. */
+struct search {
+    struct letters *letters;
+    const Railgun__DeadLetters *request;
+    bool seeks_copies;
+    struct row **next;
+    struct row **end;
+};
 
 static bool has_header(const Railgun__Record *record, const char *name, const char *value)
 {
@@ -62,53 +70,168 @@ static bool has_header(const Railgun__Record *record, const char *name, const ch
     return false;
 }
 
-static void put_beginning(struct output *out, const char *name, const ProtobufCBinaryData *bytes)
+/* After a repair, the dead-letter stream has used its offsets again. */
+static bool is_copy(const struct search *self, const struct row *row, const Railgun__Record *record)
 {
-    LOCAL_BUF(text);
-    if (bytes == NULL) {
-        output_unknown(out, name);
+    return (self->letters->is_restored ||
+            has_header(record, "rg-dlq-stream", self->request->stream)) &&
+           has_header(record, "rg-dlq-group", self->request->group) &&
+           has_header(record, "rg-dlq-offset", STR_FORMAT(24, "%" PRIu64, row->letter->offset));
+}
+
+static void take_record(const struct search *self, struct row *row, const Railgun__Record *record,
+                        uint64_t ts_us)
+{
+    size_t shown = output_is_json(self->letters->out) ? JSON_BYTES : CELL_BYTES;
+    if (self->seeks_copies && !is_copy(self, row, record)) {
         return;
     }
-    words_begin(&text, bytes_of(*bytes), output_is_json(out) ? JSON_BYTES : CELL_BYTES);
-    output_text(out, name, buf_span(&text));
+    row->is_found = true;
+    row->ts_us = self->seeks_copies ? ts_us : 0;
+    row->bytes = record->payload.len;
+    words_begin(&row->key, bytes_of(record->key), shown);
+    words_begin(&row->payload, bytes_of(record->payload), shown);
 }
 
-/* The time is that of the copy. Without a copy, the stream itself may still have the record. */
-static void put_record(struct letters *self, const Railgun__DeadLetters *request,
-                       const Railgun__DeadLetter *letter, const char *dlq_stream)
+/* Does this row of the search seek an offset of `stream` below `end`? */
+static bool seeks_below(const struct search *self, struct row *const *row, const char *stream,
+                        uint64_t end)
 {
-    LOCAL_MESSAGE(Railgun__ReadOk, copy);
-    LOCAL_MESSAGE(Railgun__ReadOk, original);
-    const Railgun__Record *record = read_one(self, dlq_stream, letter->dlq_offset, &copy);
-    /* After a repair, the dead-letter stream has used its offsets again. */
-    bool is_copy = record != NULL &&
-                   (self->is_restored || has_header(record, "rg-dlq-stream", request->stream)) &&
-                   has_header(record, "rg-dlq-group", request->group) &&
-                   has_header(record, "rg-dlq-offset", STR_FORMAT(24, "%" PRIu64, letter->offset));
-    record = is_copy ? record : read_one(self, request->stream, letter->offset, &original);
-    words_put_time(self->out, "time", is_copy ? copy->times[0]->ts_us : 0);
-    report_bytes_if(self->out, "bytes", record != NULL, record != NULL ? record->payload.len : 0);
-    put_beginning(self->out, "key", record != NULL ? &record->key : NULL);
-    put_beginning(self->out, "payload", record != NULL ? &record->payload : NULL);
+    return row != self->end && (*row)->offset < end && strcmp((*row)->stream, stream) == 0;
 }
 
-static void put_letter(struct letters *self, const Railgun__DeadLetters *request,
-                       const Railgun__DeadLettersOk *page, const Railgun__DeadLetter *letter)
+static void take_page(struct search *self, const char *stream, const Railgun__ReadOk *page)
+{
+    size_t count = page->batch != NULL && page->n_times != 0 ? page->batch->n_records : 0;
+    uint64_t offset = page->base_offset;
+    for (size_t i = 0, mark = 0; i < count; i++, offset++) {
+        offset += i < page->n_skips ? page->skips[i] : 0;
+        mark += mark + 1 < page->n_times && page->times[mark + 1]->after <= i;
+        for (; seeks_below(self, self->next, stream, offset + 1); self->next++) {
+            if ((*self->next)->offset == offset) {
+                take_record(self, *self->next, page->batch->records[i], page->times[mark]->ts_us);
+            }
+        }
+    }
+}
+
+/* Read one page for the next row and those close after it. Returns the offset below which the
+ * stream has no further record for a row. */
+static uint64_t read_page(struct search *self, const char *stream)
+{
+    LOCAL_MESSAGE(Railgun__ReadOk, page);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    uint64_t hash = hash_bytes(span_of(stream), 0);
+    if (hash64_get(self->letters->unreadable, hash) != NULL) {
+        return UINT64_MAX;
+    }
+    uint64_t first = (*self->next)->offset;
+    uint64_t last = first;
+    for (struct row **row = self->next; seeks_below(self, row, stream, last + GAP_MAX); row++) {
+        last = (*row)->offset;
+    }
+    Railgun__Start start = {MESSAGE(start), WITH(at, RAILGUN__START__AT__AT_OFFSET),
+                            WITH(offset, first)};
+    Railgun__Read request = {MESSAGE(read),
+                             .stream = borrowed(stream),
+                             .start = &start,
+                             WITH(max_records, (uint32_t) (last - first + 1)),
+                             WITH(max_bytes, READ_BYTES),
+                             WITH(takes_skips, true)};
+    int error = ASK_QUIETLY(self->letters->ctl, &request, &page, &refusal);
+    if (error == 0) {
+        take_page(self, stream, page);
+        return page->next_offset < page->end_offset ? page->next_offset : UINT64_MAX;
+    }
+    if (error == ERR_OUT_OF_RANGE && refusal != NULL) {
+        return first < refusal->first_offset ? refusal->first_offset : UINT64_MAX;
+    }
+    if (error != ERR_OUT_OF_RANGE && error != ERR_CORRUPT) {
+        (void) hash64_put(self->letters->unreadable, hash, self->letters); /* it is new there */
+        ctl_note("cannot read the records in stream '%s': %s", stream, err_name(error));
+    }
+    return first;
+}
+
+static int compare_places(const void *one, const void *other)
+{
+    const struct row *left = *(struct row *const *) one;
+    const struct row *right = *(struct row *const *) other;
+    int order = strcmp(left->stream, right->stream);
+    return order != 0 ? order : (left->offset > right->offset) - (left->offset < right->offset);
+}
+
+/* Read the copies, or else the original records, for the rows that have no record yet. */
+static void find_records(struct search self, struct row *rows, size_t count)
+{
+    struct row *seeking[PAGE_LETTERS];
+    self.next = self.end = seeking;
+    for (struct row *row = rows; row != rows + count; row++) {
+        row->stream = self.seeks_copies ? row->dlq_stream : self.request->stream;
+        row->offset = self.seeks_copies ? row->letter->dlq_offset : row->letter->offset;
+        if (!row->is_found && row->offset != 0 && row->stream[0] != '\0') {
+            *self.end++ = row;
+        }
+    }
+    qsort(seeking, (size_t) (self.end - seeking), sizeof(seeking[0]), compare_places);
+    while (self.next != self.end) {
+        const struct row *first = *self.next;
+        uint64_t end = max_u64(read_page(&self, first->stream), first->offset + 1);
+        while (seeks_below(&self, self.next, first->stream, end)) {
+            self.next++;
+        }
+    }
+}
+
+static void put_beginning(struct output *out, const char *name, const struct buf *text)
+{
+    if (text == NULL) {
+        output_unknown(out, name);
+    } else {
+        output_text(out, name, buf_span(text));
+    }
+}
+
+static void put_row(struct letters *self, const Railgun__DeadLetters *request,
+                    const struct row *row)
 {
     struct output *out = self->out;
-    const char *dlq_stream =
-        or_empty(letter->dlq_stream != NULL ? letter->dlq_stream : page->dlq_stream);
+    const Railgun__DeadLetter *letter = row->letter;
     const char *state = letter->dlq_offset == 0 ? "dying" : "dead";
     output_object(out, NULL);
     output_number(out, "offset", letter->offset);
     output_text(out, "state",
                 span_of(letter->dlq_offset != 0 && listing_is_short(self->ctl) ? "" : state));
     output_number(out, "dlq_offset", letter->dlq_offset);
-    output_text(out, "dlq_stream", span_of(dlq_stream));
+    output_text(out, "dlq_stream", span_of(row->dlq_stream));
     report_columns(out, &letter->base, "reason failed attempts last_error");
     report_columns(out, &request->base, "stream group");
-    put_record(self, request, letter, dlq_stream);
+    words_put_time(out, "time", row->ts_us);
+    report_bytes_if(out, "bytes", row->is_found, row->bytes);
+    put_beginning(out, "key", row->is_found ? &row->key : NULL);
+    put_beginning(out, "payload", row->is_found ? &row->payload : NULL);
     listing_end_row(self->ctl, out);
+}
+
+/* Print the first `count` dead letters of the page. Without a copy, the stream itself may still
+ * have the record. */
+static void put_page(struct letters *self, const Railgun__DeadLetters *request,
+                     const Railgun__DeadLettersOk *page, size_t count)
+{
+    struct row *rows = mem_new(count * sizeof(*rows));
+    for (size_t i = 0; i < count; i++) {
+        const Railgun__DeadLetter *letter = page->items[i];
+        const char *dlq_stream = letter->dlq_stream != NULL ? letter->dlq_stream : page->dlq_stream;
+        rows[i] = (struct row){.letter = letter, .dlq_stream = or_empty(dlq_stream)};
+    }
+    find_records((struct search){self, request, .seeks_copies = true}, rows, count);
+    find_records((struct search){self, request, .seeks_copies = false}, rows, count);
+    for (size_t i = 0; i < count; i++) {
+        put_row(self, request, &rows[i]);
+        buf_release(&rows[i].key);
+        buf_release(&rows[i].payload);
+    }
+    mem_free(rows);
 }
 
 static int list_group(struct letters *self, const char *stream, const char *group)
@@ -133,10 +256,11 @@ static int list_group(struct letters *self, const char *stream, const char *grou
         LOCAL_MESSAGE(Railgun__DeadLettersOk, page);
         request.limit = (uint32_t) min_u64(max_u64(self->left, 1), PAGE_LETTERS);
         result = ASK(self->ctl, &request, what, &page);
-        size_t count = 0;
-        for (; result == 0 && count < page->n_items && self->left != 0; count++, self->left--) {
-            put_letter(self, &request, page, page->items[count]);
-            request.after = page->items[count]->offset;
+        size_t count = result == 0 ? min_u64(min_u64(page->n_items, self->left), PAGE_LETTERS) : 0;
+        if (count != 0) {
+            put_page(self, &request, page, count);
+            request.after = page->items[count - 1]->offset;
+            self->left -= count;
         }
         more = result == 0 && page->more && count != 0;
         self->has_more = result == 0 && count < page->n_items;

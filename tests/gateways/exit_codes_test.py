@@ -92,6 +92,36 @@ def test_lists_are_complete(node: Node) -> None:
     assert "no such dead letter: 5000" in do(node, "dlq replay many g 1 5000", NOT_FOUND)
 
 
+def test_dead_letters_are_listed_with_few_reads(node: Node) -> None:
+    def check(copied_from: int, kept_from: int) -> None:
+        reads = node.metric("reads_total")
+        letters = ask(node, "dlq ls sparse g")
+        assert node.metric("reads_total") - reads < 50
+        assert [(each["offset"], each["payload"], bool(each["time"])) for each in letters] == [
+            (offset, str(offset) if offset >= kept_from else None, offset >= copied_from)
+            for offset in range(2, 3001, 2)]
+
+    do(node, "stream ensure sparse")
+    do(node, "group ensure sparse g --dlq sparse.dead")
+    do(node, "pub sparse", stdin="".join(f"{offset}\n" for offset in range(1, 3002)))
+    do(node, "consume sparse -g g -n 1501 --reject --nack-every 2")
+    wait_for(lambda: [each["state"] for each in ask(node, "dlq ls sparse g")] == ["dead"] * 1500)
+    check(1, 1)
+    do(node, "stream purge sparse.dead --before 701 --yes sparse.dead")
+    check(1402, 1)
+    do(node, "stream purge sparse --before 900 --yes sparse")
+    check(1402, 900)
+
+
+def test_a_line_without_an_end_is_refused(node: Node) -> None:
+    do(node, "stream ensure endless")
+    for verb in "pub", "stream import":
+        with open("/dev/zero", "rb") as zeros:
+            done = subprocess.run(node.command(*verb.split(), "endless"), stdin=zeros, text=True,
+                                  capture_output=True, timeout=PATIENCE, check=False)
+        assert done.returncode != 0 and "it is longer than" in done.stderr, done
+
+
 def test_an_import_refuses_fields_that_it_would_lose(node: Node) -> None:
     do(node, "stream ensure imported")
     lines = '{"payload": "a", "partition": 2}\n{"payload": "b", "colour": "red"}\n'
