@@ -384,8 +384,8 @@ TEST(an_idle_journal_finishes_its_next_file)
     options.ops = &ops;
     options.file_bytes = 128 << 20;
     ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
-    /* The next file is begun when an eighth of the first one, which has 8 MiB, is full. */
-    for (uint64_t index = 1; index <= 60; index++) {
+    /* The next file is begun when an eighth of the first one, which has 1 MiB, is full. */
+    for (uint64_t index = 1; index <= 8; index++) {
         lib_fill(journal, 1, index, 1, 20000);
     }
     ck_assert(lib_eventually(has_second_file, &dir));
