@@ -43,6 +43,7 @@ struct rules {
         struct pattern_index *others;
         uint32_t allowed; /* by any rule */
         uint32_t denied;
+        bool names_partition; /* any rule does */
     } kinds[RULE_KIND_COUNT];
     struct group_index *groups;
     struct reserved *reserved; /* by this user */

@@ -33,6 +33,7 @@ static void rules_add(struct rules *self, struct span text)
     }
     (void) pattern_index_add(*index, &rule->name); /* it is never removed */
     *(rule->is_deny ? &kind->denied : &kind->allowed) |= rule->verbs;
+    kind->names_partition |= rule->names_partition;
     self->count++;
 }
 
@@ -605,6 +606,15 @@ static const struct rules_of_kind *kind_of(const struct rules *self, enum rules_
 uint32_t rules_stream_verbs(const struct rules *self)
 {
     return kind_of(self, RULES_STREAM)->allowed;
+}
+
+/* Rules from below level 5 see the name of each partition. A deny may reach a single partition by a
+ * prefix, or through the dead letters in that partition. ACLs see only the topic. */
+bool rules_tell_partitions_apart(const struct rules *self)
+{
+    const struct rules_of_kind *kind = kind_of(self, RULES_STREAM);
+    return kind->names_partition || rules_have_deny(self, RULES_STREAM) ||
+           (kind->allowed != 0 && !base_of(self)->is_current);
 }
 
 static void search_in_any_stream(void *ud, const struct rule *rule, bool covers_all_streams)

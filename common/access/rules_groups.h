@@ -6,5 +6,7 @@
 
 /* Like rules_group_verbs, but only rules with @GROUP or for all streams count. */
 uint32_t rules_named_group_verbs(const struct rules *self, struct span group);
+/* Can the user's right to a group differ between the partitions above 0 of one topic? */
+bool rules_tell_partitions_apart(const struct rules *self);
 
 #endif

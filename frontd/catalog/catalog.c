@@ -1,5 +1,5 @@
 /* catalog: see the header. Owns its entries and reads messages in place. Finds a stream by its path
- * or its log group, and a group by its id or its path; exchanges.c has the exchanges. Sorts lists
+ * or its log group, and a group by its id or its stream; exchanges.c has the exchanges. Sorts lists
  * for paging only when asked. Must never return a stream under a name that was given to another
  * one. */
 #include "frontd/catalog/catalog.h"
@@ -8,7 +8,6 @@
 
 #include "common/access/users.h"
 #include "common/base/err.h"
-#include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/search.h"
@@ -21,6 +20,7 @@
 
 #include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/exchanges.h"
+#include "frontd/catalog/group_sets.h"
 #include "frontd/catalog/kinds.h"
 #include "frontd/catalog/observer.h"
 #include "frontd/catalog/subjects.h"
@@ -36,9 +36,8 @@ struct stream {
 
 struct group {
     struct catalog_group view;
-    uint8_t *bytes;        /* the encoded CatalogGroup, then the path */
-    struct span path;      /* of the namespace and its own name */
-    struct list namesakes; /* a ring of the groups with this path */
+    uint8_t *bytes; /* the encoded CatalogGroup */
+    struct group_set_link in_set;
     struct stream *of;
     uint64_t generation;
 };
@@ -51,7 +50,7 @@ struct catalog {
     struct hash64 *of_kind[STREAM_KINDS]; /* by log group */
     struct hash64 *groups;                /* table of struct group by ID; owns them */
     struct hash64 *pushes;                /* some of them: see catalog_walk_pushes */
-    struct hash *namesakes;               /* one group for each path */
+    struct hash *group_sets;              /* see group_sets.h */
     size_t deleted_group_count;           /* the groups of deleted streams */
     uint64_t streams_serial;
     uint64_t copied_serial;
@@ -90,7 +89,7 @@ struct catalog *catalog_new(void)
     }
     self->groups = hash64_new();
     self->pushes = hash64_new();
-    self->namesakes = hash_new();
+    self->group_sets = hash_new();
     self->exchanges = catalog_exchanges_new(&self->observer);
     self->dead_sources = dead_sources_new();
     self->subjects = subjects_new(self);
@@ -147,19 +146,9 @@ static void stream_tell(const struct catalog *self, const struct stream *stream,
     }
 }
 
-static struct group *next_namesake(const struct group *group)
-{
-    return LIST_ENTRY(group->namesakes.next, struct group, namesakes);
-}
-
 static void group_remove(struct catalog *self, struct group *group)
 {
-    struct group *next = next_namesake(group);
-    (void) hash_remove(self->namesakes, group->path);
-    if (next != group) {
-        (void) hash_put(self->namesakes, next->path, next);
-    }
-    list_remove(&group->namesakes);
+    group_set_remove(&group->in_set, self->group_sets);
     dead_sources_remove(self->dead_sources, &group->of->view, group->view.spec);
     MEM_FREE(group->of->sorted_groups);
     self->deleted_group_count -= group->of->view.deleted_us != 0;
@@ -279,7 +268,7 @@ void catalog_destroy(struct catalog **self)
     HASH64_EACH (struct stream, stream, catalog->by_log_group) {
         stream_remove(catalog, stream);
     }
-    hash_destroy(&catalog->namesakes);
+    hash_destroy(&catalog->group_sets);
     hash64_destroy(&catalog->pushes);
     hash_destroy(&catalog->by_path);
     hash_destroy(&catalog->by_id);
@@ -378,6 +367,7 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     dead_sources_forget_verdicts(self->dead_sources);
     HASH_EACH (struct group, group, stream->groups) {
         group->view.stream = stream->view.name;
+        group_set_invalidate(&group->in_set);
     }
     if (is_changed) {
         stream_tell(self, stream, is_new ? CATALOG_CREATED : CATALOG_UPDATED);
@@ -438,18 +428,12 @@ static int catalog_put_group(struct catalog *self, struct span message)
     if (namesake != NULL) {
         group_remove(self, namesake);
     }
-    uint8_t room[NAME_PATH_SIZE_MAX];
     group = MEM_NEW(struct group);
-    group->bytes =
-        entry_own(message, name_path(stream->view.namespace_, view.name, room), &group->path);
-    list_init(&group->namesakes);
-    struct group *other = hash_put(self->namesakes, group->path, group);
-    if (other != NULL) {
-        list_push_back(&other->namesakes, &group->namesakes);
-    }
+    group->bytes = mem_copy(message.data, message.size);
     view = catalog_group_view(span_make(group->bytes, message.size)); /* now of the copy */
     group->view = group_of(stream, &view);
     group->of = stream;
+    group_set_add(&group->in_set, self->group_sets, &stream->view, &group->view);
     group->generation = self->generation;
     if (stream->groups == NULL) {
         stream->groups = hash_new();
@@ -621,6 +605,11 @@ struct dead_sources *catalog_dead_sources(const struct catalog *self)
     return self->dead_sources;
 }
 
+struct hash *catalog_group_sets(const struct catalog *self)
+{
+    return self->group_sets;
+}
+
 struct subjects *catalog_subjects(const struct catalog *self)
 {
     return self->subjects;
@@ -782,29 +771,7 @@ static int group_order(const void *a, const void *b)
 {
     const struct catalog_group *one = *(const struct catalog_group *const *) a;
     const struct catalog_group *other = *(const struct catalog_group *const *) b;
-    int order = span_compare(one->stream, other->stream);
-    return order != 0 ? order : span_compare(one->name, other->name);
-}
-
-const struct catalog_group **catalog_find_groups(const struct catalog *self, struct span namespace_,
-                                                 struct span name)
-{
-    uint8_t room[NAME_PATH_SIZE_MAX];
-    const struct group *first = hash_get(self->namesakes, name_path(namespace_, name, room));
-    const struct catalog_group **found = MEM_NEW(const struct catalog_group *);
-    size_t count = 0;
-    size_t capacity = 1;
-    for (const struct group *each = first; each != NULL;
-         each = next_namesake(each) != first ? next_namesake(each) : NULL) {
-        /* see stream_find for the size */
-        if (each->of->view.deleted_us == 0 && each->view.name.size == name.size) {
-            found[count++] = &each->view;
-            MEM_GROW(found, count, capacity, 1);
-        }
-    }
-    qsort(found, count, sizeof(struct catalog_group *), group_order);
-    found[count] = NULL;
-    return found;
+    return span_compare(one->name, other->name);
 }
 
 static void catalog_sort(struct catalog *self)

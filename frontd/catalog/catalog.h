@@ -156,9 +156,6 @@ bool catalog_has_log_group(const struct catalog *self, uint64_t log_group);
 const struct catalog_group *catalog_find_group(const struct catalog *self,
                                                const struct catalog_stream *stream,
                                                struct span name);
-/* The namespace's groups of this name, in order of stream, and then NULL. Free the array. */
-const struct catalog_group **catalog_find_groups(const struct catalog *self, struct span namespace_,
-                                                 struct span name);
 
 const struct catalog_exchange *catalog_find_exchange(const struct catalog *self,
                                                      struct span namespace_, struct span name);

@@ -1,9 +1,11 @@
 """Teams that share a namespace: their transactions and groups, and rights that change."""
 
+import itertools
+
 from confluent_kafka import Consumer  # type: ignore[import]
 from confluent_kafka import Producer as RealProducer
 from gateway_node import PATIENCE, Node, main
-from kafka.protocol import group  # type: ignore[import]
+from kafka.protocol import admin, commit, group  # type: ignore[import]
 from kafka_consumer_test import Member, create
 from kafka_share_client import ACCEPT, Worker
 from kafka_test import token_of
@@ -60,6 +62,23 @@ def test_a_deny_for_another_stream_leaves_the_groups_of_acls(node: Node) -> None
     ask(root, 30, 2, reading)
     errors = [Member(client, name, "a").beat(topics=["granted"]) for name in ("granted", "g")]
     assert errors == [0, 30]
+
+
+def test_a_group_is_listed_for_a_right_to_any_of_its_partitions(node: Node) -> None:
+    def sees(*rules: str) -> bool:
+        printed = node.adminctl("user", "add", f"monitor{next(numbers)}", *rules)
+        listed = Client(node).log_in(printed).send(admin.ListGroupsRequest[0]()).receive()
+        return "spread" in dict(listed.groups)
+
+    numbers = itertools.count()
+    create(node, wide=12, wider=12)
+    topics = [(name, [(each, 0, "") for each in range(1, 12)]) for name in ("wide", "wider")]
+    owner = user(node, "spreader", "consume stream:#")
+    assert owner.send(commit.OffsetCommitRequest[2]("spread", -1, "", -1, topics)).error() == 0
+    assert sees(*allow("consume stream:wide")) and sees(*allow("consume stream:wider"))
+    assert sees(*allow("consume stream:wide._p7"))
+    assert sees(*allow("consume stream:wide"), "--rule=deny consume stream:wide._p1")
+    assert not sees(*allow("consume stream:other")) and not sees(*allow("consume stream:wide@x"))
 
 
 def test_what_is_open_follows_changed_rights(node: Node) -> None:

@@ -5,6 +5,7 @@
 #include "common/access/rules_groups.h"
 #include "common/access/rules_upgrade.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/kafka/core/topics.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
@@ -160,16 +161,30 @@ int64_t kafka_cluster_operations(const struct kafka_call *call)
 
 /* --- groups --- */
 
+const struct group_set *kafka_group_set(const struct kafka_call *call, struct span group)
+{
+    return catalog_find_group_set(call->frontd->catalog, call->session->namespace_, group);
+}
+
+size_t kafka_next_allowed(const struct kafka_call *call, enum kafka_need need,
+                          const struct group_set *groups, size_t from)
+{
+    bool checks_each = rules_tell_partitions_apart(call->session->who.rules);
+    while (from < groups->count &&
+           !kafka_may_in(call, need, groups->all[from]->stream, groups->all[from]->name)) {
+        from = checks_each ? from + 1 : groups->topic_ends[from];
+    }
+    return from;
+}
+
 bool kafka_may_where_used(const struct kafka_call *call, enum kafka_need need, struct span group)
 {
-    const struct catalog_group **all =
-        catalog_find_groups(call->frontd->catalog, call->session->namespace_, group);
-    bool may = false;
-    for (size_t i = 0; !may && all[i] != NULL; i++) {
-        may = !kafka_is_reserved(all[i]->stream) && kafka_may_in(call, need, all[i]->stream, group);
+    const struct group_set *groups = kafka_group_set(call, group);
+    size_t at = kafka_next_allowed(call, need, groups, 0);
+    while (at < groups->count && kafka_is_reserved(groups->all[at]->stream)) {
+        at = kafka_next_allowed(call, need, groups, at + 1);
     }
-    mem_free(all);
-    return may;
+    return at < groups->count;
 }
 
 static bool may_in_a_stream(struct kafka_call *call, enum kafka_need need, struct span group)

@@ -60,6 +60,12 @@ bool kafka_allows_group(struct kafka_call *call, enum kafka_need need, struct sp
 /* The same, but not by a rule that names only some streams and no group. Only this gives a right to
  * what belongs to no stream: the group's name, members and settings. */
 bool kafka_may_by_name(struct kafka_call *call, enum kafka_need need, struct span group);
+struct group_set;
+/* The native groups of this name in the client's namespace. */
+const struct group_set *kafka_group_set(const struct kafka_call *call, struct span group);
+/* The first index from `from` on whose group the user has this right to; else groups->count. */
+size_t kafka_next_allowed(const struct kafka_call *call, enum kafka_need need,
+                          const struct group_set *groups, size_t from);
 /* Has the user this right in a stream that has the group? */
 bool kafka_may_where_used(const struct kafka_call *call, enum kafka_need need, struct span group);
 

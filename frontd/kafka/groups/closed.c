@@ -2,6 +2,7 @@
  * group is paused in it. Must not change how kafka_group.withheld is computed: rosters keep it. */
 #include "frontd/kafka/groups/closed.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/kafka/groups/groups.h"
 #include "frontd/kafka/groups/member.h"
 #include "frontd/kafka/groups/mixed.h"
@@ -18,14 +19,9 @@ uint64_t closed_revision(const struct catalog *catalog)
 static bool is_copied(struct closed_topics *self)
 {
     if (self->origin == ORIGIN_UNKNOWN) {
-        const struct catalog_group **all =
-            catalog_find_groups(self->call->frontd->catalog, self->call->session->namespace_,
-                                groups_native_name(self->call, self->group));
-        self->origin = ORIGIN_LOCAL;
-        for (size_t i = 0; all[i] != NULL && self->origin == ORIGIN_LOCAL; i++) {
-            self->origin = group_spec_view(all[i]->spec).copied ? ORIGIN_COPIED : ORIGIN_LOCAL;
-        }
-        mem_free(all);
+        struct span native = groups_native_name(self->call, self->group);
+        self->origin =
+            kafka_group_set(self->call, native)->has_copied ? ORIGIN_COPIED : ORIGIN_LOCAL;
     }
     return self->origin == ORIGIN_COPIED;
 }

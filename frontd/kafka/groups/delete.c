@@ -1,6 +1,7 @@
 /* delete: DeleteGroups. Must not delete a group that has members or native consumers. */
 #include "frontd/kafka/groups/groups.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/kafka/groups/group_settings.h"
 #include "frontd/kafka/groups/share_members.h"
 #include "frontd/kafka/groups/share_type.h"
@@ -101,14 +102,12 @@ static void deletions_apply(struct kafka_call *call)
 
 static bool is_in_others_stream(const struct kafka_call *call, struct span native)
 {
-    const struct catalog_group **all =
-        catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
+    const struct catalog_group **all = kafka_group_set(call, native)->all;
     bool is_in = false;
     for (size_t i = 0; all[i] != NULL && !is_in; i++) {
         is_in = !span_is(all[i]->stream, KAFKA_GROUP_SETTINGS) &&
                 !kafka_allows_in(call, NEED_DELETE, all[i]->stream, native);
     }
-    mem_free(all);
     return is_in;
 }
 

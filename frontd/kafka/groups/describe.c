@@ -5,6 +5,7 @@
 #include "common/access/acls.h"
 #include "common/gateways/kafka_group.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/kafka/groups/group_settings.h"
 #include "frontd/kafka/groups/mixed.h"
 #include "frontd/kafka/groups/share_members.h"
@@ -20,20 +21,22 @@ static void positions_find(struct kafka_call *call, struct known_group *self,
     /* One position only shows that the group exists. */
     bool sees_all = known->sees_all ||
                     (needs_one && kafka_may_in(call, NEED_SEE_GROUP, span_of("#"), self->name));
-    const struct catalog_group **all =
-        catalog_find_groups(call->frontd->catalog, call->session->namespace_, self->name);
-    for (size_t i = 0; all[i] != NULL && !(needs_one && self->positions.first != NULL); i++) {
+    const struct group_set *groups = kafka_group_set(call, self->name);
+    for (size_t i = 0; groups->has_pull && !(needs_one && self->positions.first != NULL); i++) {
+        i = sees_all ? i : kafka_next_allowed(call, NEED_SEE_GROUP, groups, i);
+        const struct catalog_group *group = groups->all[i];
+        if (group == NULL) {
+            break;
+        }
         struct span topic;
         const struct catalog_stream *stream =
-            catalog_find_stream(call->frontd->catalog, call->session->namespace_, all[i]->stream);
+            catalog_find_stream(call->frontd->catalog, call->session->namespace_, group->stream);
         int64_t index = kafka_topic_of(stream, &topic);
-        if (!pushes_is_in_spec(all[i]->spec) &&
-            (sees_all || kafka_may_in(call, NEED_SEE_GROUP, all[i]->stream, self->name)) &&
+        if (!pushes_is_in_spec(group->spec) &&
             kafka_find_any_partition(call, topic, index, &stream) == KAFKA_OK) {
             partitions_add_stream(call, &self->positions, stream);
         }
     }
-    mem_free(all);
 }
 
 /* Does a member subscribe to a topic in which the user may see the group? `group` may be NULL. */
@@ -120,8 +123,7 @@ static void rosters_take(struct kafka_call *call, struct known_groups *known)
 static struct hash *known_find_all(struct kafka_call *call)
 {
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
-    const struct catalog_group *stored = NULL;
-    const struct catalog_stream *stream = NULL;
+    const struct group_set *groups = NULL;
     known.sees_all = kafka_may(call, NEED_LIST_ALL, span_of("#"));
     rosters_take(call, &known);
     WALK_EACH (const struct kafka_group, live, coordinator_walk, groups_coordinator(call)) {
@@ -131,10 +133,10 @@ static struct hash *known_find_all(struct kafka_call *call)
     WALK_EACH (const struct buf, name, share_members_walk, groups_share_members(call)) {
         (void) known_find(call, &known, buf_span(name), groups_native_name(call, buf_span(name)));
     }
-    for (size_t at = 0;
-         (stored = catalog_walk_groups(call->frontd->catalog, &at, &stream)) != NULL;) {
-        if (span_equal(stream->namespace_, call->session->namespace_) &&
-            hash_get(known.by_native, stored->name) == NULL) {
+    for (size_t at = 0; (groups = catalog_walk_group_sets(
+                             call->frontd->catalog, call->session->namespace_, &at)) != NULL;) {
+        const struct catalog_group *stored = groups->all[0];
+        if (hash_get(known.by_native, stored->name) == NULL) {
             LOCAL_BUF(name);
             kafka_group_name(&name, stored->name, stored->spec);
             (void) known_find(call, &known, buf_span(&name), stored->name);

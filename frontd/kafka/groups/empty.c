@@ -8,6 +8,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/groups/handover.h"
 #include "frontd/kafka/groups/saved.h"
@@ -64,11 +65,8 @@ static bool is_needed(const struct frontd *frontd, const struct catalog_roster_v
         span_is(native, NAMESPACE_ROSTER)) {
         return true;
     }
-    const struct catalog_group **offsets =
-        catalog_find_groups(frontd->catalog, name_path_namespace(roster->key), native);
-    bool has_offsets = offsets[0] != NULL;
-    mem_free(offsets);
-    return has_offsets;
+    struct span namespace_ = name_path_namespace(roster->key);
+    return catalog_find_group_set(frontd->catalog, namespace_, native)->count != 0;
 }
 
 static void roster_written(struct request *request, enum bus_outcome outcome,

@@ -4,6 +4,7 @@
 #include "common/access/rules_upgrade.h"
 #include "common/gateways/kafka_group.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/kafka/core/brokers.h"
 #include "frontd/kafka/groups/share_type.h"
 #include "frontd/kafka/groups/topic_walk.h"
@@ -49,14 +50,8 @@ struct span groups_native_name(struct kafka_call *call, struct span group)
 /* Is the group unknown here, in a catalogue that may be old? */
 static bool may_be_elsewhere(struct kafka_call *call, struct span group, struct span native)
 {
-    if (!call->is_catalog_in_doubt || coordinator_find(groups_coordinator(call), group) != NULL) {
-        return false;
-    }
-    const struct catalog_group **stored =
-        catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
-    bool is_unknown = stored[0] == NULL;
-    mem_free(stored);
-    return is_unknown;
+    return call->is_catalog_in_doubt && coordinator_find(groups_coordinator(call), group) == NULL &&
+           kafka_group_set(call, native)->count == 0;
 }
 
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native)
@@ -129,10 +124,10 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
 
 bool groups_has_rate(struct kafka_call *call, struct span group, struct span topics)
 {
-    const struct catalog_group **all = catalog_find_groups(
-        call->frontd->catalog, call->session->namespace_, groups_native_name(call, group));
+    const struct group_set *groups = kafka_group_set(call, groups_native_name(call, group));
+    const struct catalog_group **all = groups->all;
     bool has_rate = false;
-    for (size_t i = 0; all[i] != NULL && !has_rate; i++) {
+    for (size_t i = 0; groups->has_rate && all[i] != NULL && !has_rate; i++) {
         const struct catalog_stream *stream = group_spec_view(all[i]->spec).rate != 0
                                                   ? session_stream(call->session, all[i]->stream)
                                                   : NULL;
@@ -145,7 +140,6 @@ bool groups_has_rate(struct kafka_call *call, struct span group, struct span top
             has_rate |= span_equal(walk.name, topic);
         }
     }
-    mem_free(all);
     return has_rate;
 }
 

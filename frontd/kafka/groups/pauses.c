@@ -5,6 +5,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/kafka/groups/groups.h"
 #include "frontd/kafka/groups/member.h"
 #include "frontd/stream/to_logd.h"
@@ -278,12 +279,11 @@ static struct watch *watch_renew(struct pauses *self, struct span name, struct s
         (watch->unanswered == 0 && (assigns || loop_now_ms(self->frontd->loop) >=
                                                    watch->began_ms + ROUND_MS + self->places))) {
         const struct catalog_group **groups =
-            catalog_find_groups(self->frontd->catalog, self->namespace_, native);
+            catalog_find_group_set(self->frontd->catalog, self->namespace_, native)->all;
         watch = watch == NULL && groups[0] != NULL ? watch_add(self, name) : watch;
         if (watch != NULL) {
             round_begin(watch, groups);
         }
-        mem_free(groups);
     }
     return watch;
 }

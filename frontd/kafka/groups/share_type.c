@@ -1,9 +1,9 @@
 /* share_type: see the header. Owns nothing. */
 #include "frontd/kafka/groups/share_type.h"
 
-#include "common/base/mem.h"
 #include "common/gateways/kafka_share.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/kafka/groups/groups.h"
 #include "frontd/kafka/groups/share_members.h"
 #include "frontd/session/auth.h"
@@ -27,17 +27,7 @@ bool share_is_of_others(struct span describe_ok)
 
 bool share_exists(const struct kafka_call *call, struct span name, struct span native)
 {
-    if (share_has_members(call, name)) {
-        return true;
-    }
-    const struct catalog_group **all =
-        catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
-    bool exists = false;
-    for (size_t i = 0; all[i] != NULL && !exists; i++) {
-        exists = share_is_native(all[i]);
-    }
-    mem_free(all);
-    return exists;
+    return share_has_members(call, name) || kafka_group_set(call, native)->has_share;
 }
 
 /* If a stream does not answer, it is asked again before its group is used. */
@@ -59,15 +49,13 @@ void share_check_type(struct kafka_call *call, struct span name, struct span nat
                empty_find(call->frontd, call->session->namespace_, native).is_recent) {
         *error = KAFKA_GROUP_ID_NOT_FOUND;
     } else {
-        const struct catalog_group **all =
-            catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
+        const struct catalog_group **all = kafka_group_set(call, native)->all;
         for (size_t i = 0; all[i] != NULL; i++) {
             if (!span_is(all[i]->stream, KAFKA_GROUP_SETTINGS) &&
                 auth_sees(call->session, all[i]->stream)) {
                 kafka_ask_about(call, BODY(DESCRIBE), all[i]->stream, native, on_type, error);
             }
         }
-        mem_free(all);
     }
 }
 

@@ -6,7 +6,10 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/pb.h"
+
+#include "frontd/catalog/group_sets.h"
 
 #include "tests/lib/test.h"
 
@@ -512,7 +515,7 @@ static void expect_streams_of_g(struct catalog *catalog, const char *letters)
 {
     const struct span none = span_of("");
     const struct span name = span_of("g");
-    const struct catalog_group **found = catalog_find_groups(catalog, home(), name);
+    const struct catalog_group **found = catalog_find_group_set(catalog, home(), name)->all;
     const struct catalog_group *listed =
         catalog_next_group(catalog, home(), none, none, none, name);
     size_t i = 0;
@@ -522,7 +525,6 @@ static void expect_streams_of_g(struct catalog *catalog, const char *letters)
         listed = catalog_next_group(catalog, home(), found[i]->stream, name, none, name);
     }
     ck_assert(letters[i] == '\0' && listed == NULL);
-    mem_free(found);
 }
 
 TEST(catalog_finds_the_groups_of_a_name_while_streams_and_groups_change)
@@ -551,6 +553,65 @@ TEST(catalog_finds_the_groups_of_a_name_while_streams_and_groups_change)
     pb_append_varint(&changes.bytes, 7, 5);
     apply(catalog, &changes);
     expect_streams_of_g(catalog, "c");
+    catalog_destroy(&catalog);
+    buf_release(&changes.bytes);
+}
+
+TEST(a_group_of_many_partitions_is_one_entry_with_one_range_for_each_topic)
+{
+    enum { PARTITIONS = 100 };
+    struct catalog *catalog = catalog_new();
+    struct changes changes = {{0}};
+    changes_begin(&changes, 1, false, false);
+    for (unsigned i = 0; i < 2 * PARTITIONS; i++) {
+        char name[16];
+        (void) snprintf(name, sizeof(name), "%c._p%u", 'a' + i / PARTITIONS, i % PARTITIONS);
+        name[1] = i % PARTITIONS == 0 ? '\0' : '.';
+        changes_stream(&changes, name, 1 + i);
+        changes_group(&changes, "g", 1 + i, 1 + i);
+    }
+    changes_stream_in(&changes, "games", "a", 1000);
+    changes_group(&changes, "h", 1000, 1000);
+    apply(catalog, &changes);
+    size_t cursor = 0;
+    const struct group_set *groups = catalog_walk_group_sets(catalog, home(), &cursor);
+    ck_assert_ptr_null(catalog_walk_group_sets(catalog, home(), &cursor));
+    ck_assert_ptr_eq(groups, catalog_find_group_set(catalog, home(), span_of("g")));
+    ck_assert_uint_eq(groups->count, 200);
+    ck_assert_uint_eq(groups->topic_ends[0], 1);
+    ck_assert_uint_eq(groups->topic_ends[1], 100);
+    ck_assert_uint_eq(groups->topic_ends[100], 101);
+    ck_assert_uint_eq(groups->topic_ends[101], 200);
+    ck_assert_uint_eq(catalog_find_group_set(catalog, home(), span_of("games/h"))->count, 0);
+    catalog_destroy(&catalog);
+    buf_release(&changes.bytes);
+}
+
+static void apply_stream(struct catalog *catalog, const char *name, uint64_t deleted_us)
+{
+    LOCAL_BUF(stream);
+    LOCAL_BUF(changes);
+    VIEW_WRITE(&stream, catalog_stream, .name = span_of(name), .log_group = 1,
+               .deleted_us = deleted_us);
+    pb_append_bytes(&changes, 4, buf_span(&stream));
+    ck_assert_int_eq(catalog_apply(catalog, buf_span(&changes)), 0);
+}
+
+TEST(the_groups_of_a_name_follow_a_stream_that_is_deleted_and_returns_under_a_new_name)
+{
+    struct catalog *catalog = catalog_new();
+    struct changes changes = {{0}};
+    changes_begin(&changes, 1, false, false);
+    for (unsigned i = 1; i <= 2; i++) {
+        changes_stream(&changes, i == 1 ? "a" : "b", i);
+        changes_group(&changes, "g", i, i);
+    }
+    apply(catalog, &changes);
+    expect_streams_of_g(catalog, "ab");
+    apply_stream(catalog, "a", 1);
+    expect_streams_of_g(catalog, "b");
+    apply_stream(catalog, "c", 0);
+    expect_streams_of_g(catalog, "bc");
     catalog_destroy(&catalog);
     buf_release(&changes.bytes);
 }
