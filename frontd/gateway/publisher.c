@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
@@ -11,7 +12,9 @@
 #include "frontd/gateway/chains.h"
 #include "frontd/gateway/publish.h"
 
-enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 128 };
+enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048 };
+/* See has_collected_enough. */
+enum { BYTES_PER_STREAM = 16 << 10, WINDOW_PER_BATCH = 2048, BATCHES_MIN = 128 };
 enum { TRIAL_RECORDS = 1000, TRIAL_PAYLOAD_MAX = 16 << 10 };
 
 struct gateway_publisher {
@@ -19,13 +22,14 @@ struct gateway_publisher {
     gateway_results_fn *on_results;
     void *ud;
     /* Each batch is in one of these lists, or among the followers of a trial. */
-    struct list collecting; /* at most one for each stream */
-    struct list trials;     /* likewise */
+    struct list collecting;
     struct list sent;
-    unsigned collecting_count;
-    uint64_t unsent_bytes; /* of the records that are collected, or follow a trial */
-    struct chains *chains; /* NULL: it does not persist */
-    uint64_t seed;         /* for the hashes of keys */
+    /* Tables of batches by stream. A stream has at most one batch in each. */
+    struct hash *collected; /* all of `collecting` */
+    struct hash *trials;    /* some of `sent` */
+    uint64_t unsent_bytes;  /* of the records that are collected, or follow a trial */
+    struct chains *chains;  /* NULL: it does not persist */
+    uint64_t seed;          /* for the hashes of keys */
 };
 
 /* Only messages of one kind share a batch. */
@@ -169,16 +173,6 @@ static void batch_free(struct batch *batch)
     mem_free(batch);
 }
 
-static struct batch *batch_find(const struct list *batches, struct span stream)
-{
-    LIST_EACH (struct batch, batch, batches, link) {
-        if (span_equal(buf_span(&batch->stream), stream)) {
-            return batch;
-        }
-    }
-    return NULL;
-}
-
 static bool is_trial(const struct batch *batch)
 {
     return batch->count > 1 && (batch->kind == KIND_LIMITED || batch->kind == KIND_CONDITIONAL);
@@ -193,7 +187,10 @@ static void batch_ask(struct batch *batch)
     for (struct span rest = buf_span(&batch->items); is_conditional && item_next(&rest, &item);) {
         pb_append_varint(&batch->expect, field, item.key_offset);
     }
-    list_move_back(is_trial(batch) ? &batch->of->trials : &batch->of->sent, &batch->link);
+    list_move_back(&batch->of->sent, &batch->link);
+    if (is_trial(batch)) {
+        (void) hash_put(batch->of->trials, buf_span(&batch->stream), batch);
+    }
     if (batch->of->chains != NULL) {
         batch->chained.stream = buf_span(&batch->stream);
         batch->chained.batch = buf_span(&batch->records);
@@ -214,7 +211,7 @@ static void batch_ask(struct batch *batch)
 static void batches_send(struct gateway_publisher *self, struct list *batches)
 {
     LIST_EACH (struct batch, batch, batches, link) {
-        struct batch *trial = batch_find(&self->trials, buf_span(&batch->stream));
+        struct batch *trial = hash_get(self->trials, buf_span(&batch->stream));
         if (trial != NULL) {
             list_move_back(&trial->followers, &batch->link);
         } else {
@@ -255,6 +252,9 @@ static void batch_answered(struct gateway_call *call, void *note,
     struct batch *batch = (struct batch *) call;
     (void) note;
     list_remove(&batch->link);
+    if (is_trial(batch)) {
+        (void) hash_remove(batch->of->trials, buf_span(&batch->stream)); /* returns `batch` */
+    }
     bool may_split = batch->of->chains != NULL ? batch->count > 1 : is_trial(batch);
     if (may_split && may_be_due_to_one(answer->error)) {
         batch_split(batch);
@@ -287,13 +287,15 @@ bool gateway_publisher_is_blocked(const struct gateway_publisher *self, struct s
                                   bool is_awaited)
 {
     return (self->unsent_bytes > BATCH_BYTES || !is_awaited) &&
-           batch_find(&self->trials, stream) != NULL;
+           hash_get(self->trials, stream) != NULL;
 }
 
 void gateway_publisher_flush(struct gateway_publisher *self)
 {
+    LIST_EACH (const struct batch, batch, &self->collecting, link) {
+        (void) hash_remove(self->collected, buf_span(&batch->stream)); /* returns `batch` */
+    }
     batches_send(self, &self->collecting);
-    self->collecting_count = 0;
     if (self->chains != NULL) {
         chains_flush(self->chains);
     }
@@ -327,8 +329,8 @@ static struct batch *batch_for(struct gateway_publisher *self,
                                const struct gateway_message *message, enum kind kind)
 {
     struct span stream = message->stream;
-    struct batch *batch = batch_find(&self->collecting, stream);
-    struct batch *trial = batch == NULL ? batch_find(&self->trials, stream) : NULL;
+    struct batch *batch = hash_get(self->collected, stream);
+    struct batch *trial = batch == NULL ? hash_get(self->trials, stream) : NULL;
     uint64_t hash = kind == KIND_CONDITIONAL ? hash_bytes(message->key, self->seed) : 0;
     if (trial != NULL && !list_is_empty(&trial->followers)) {
         batch = LIST_ENTRY(trial->followers.previous, struct batch, link);
@@ -338,7 +340,7 @@ static struct batch *batch_for(struct gateway_publisher *self,
         (batch->chained.give_up_ms == 0) != (message->give_up_ms == 0) ||
         batch->count == (kind == KIND_PLAIN ? BATCH_RECORDS : TRIAL_RECORDS) ||
         (kind == KIND_CONDITIONAL && hash64_get(batch->keys, hash) != NULL)) {
-        if (batch != NULL || self->collecting_count == BATCHES_MAX) {
+        if (batch != NULL) {
             gateway_publisher_flush(self);
         }
         batch = batch_new(self, stream, kind);
@@ -346,12 +348,23 @@ static struct batch *batch_for(struct gateway_publisher *self,
         batch->chained.give_up_ms = message->give_up_ms;
         batch->keys = kind == KIND_CONDITIONAL ? hash64_new() : NULL;
         list_push_back(&self->collecting, &batch->link);
-        self->collecting_count++;
+        (void) hash_put(self->collected, buf_span(&batch->stream), batch); /* the key is new */
     }
     if (kind == KIND_CONDITIONAL) {
         (void) hash64_put(batch->keys, hash, batch);
     }
     return batch;
+}
+
+/* The limits grow with the number of streams, or messages that go to many streams in turn would
+ * each need a Publish. The limits grow only to less than half of the publish window. */
+static bool has_collected_enough(const struct gateway_publisher *self)
+{
+    uint64_t window = self->client->frontd->settings->publish_window_bytes;
+    uint64_t streams = hash_count(self->collected);
+    return streams > max_u64(BATCHES_MIN, window / WINDOW_PER_BATCH) ||
+           self->unsent_bytes >
+               max_u64(BATCH_BYTES, min_u64(streams * BYTES_PER_STREAM, window / 4));
 }
 
 void gateway_publisher_add(struct gateway_publisher *self, const struct gateway_message *message)
@@ -367,7 +380,7 @@ void gateway_publisher_add(struct gateway_publisher *self, const struct gateway_
     item_append(batch, &(struct item){message->note, message->marks,
                                       expect != NULL ? expect->key_offset : 0});
     self->unsent_bytes += batch->records.size - size;
-    if (kind == KIND_ALONE || self->unsent_bytes > BATCH_BYTES) {
+    if (kind == KIND_ALONE || batch->records.size > BATCH_BYTES || has_collected_enough(self)) {
         gateway_publisher_flush(self);
     }
 }
@@ -380,8 +393,9 @@ struct gateway_publisher *gateway_publisher_new(struct gateway_client *client, v
     struct gateway_publisher *self = MEM_NEW(struct gateway_publisher);
     *self = (struct gateway_publisher){client, on_results, ud, .seed = entropy_u64()};
     list_init(&self->collecting);
-    list_init(&self->trials);
     list_init(&self->sent);
+    self->collected = hash_new();
+    self->trials = hash_new();
     return self;
 }
 
@@ -397,10 +411,7 @@ void gateway_publisher_list_open(const struct gateway_publisher *self, gateway_r
     const struct gateway_answer answer = {.error = ERR_GOING_AWAY};
     LIST_EACH (const struct batch, batch, &self->sent, link) {
         results_tell(batch, &answer, visit);
-    }
-    LIST_EACH (const struct batch, trial, &self->trials, link) {
-        results_tell(trial, &answer, visit);
-        LIST_EACH (const struct batch, follower, &trial->followers, link) {
+        LIST_EACH (const struct batch, follower, &batch->followers, link) {
             results_tell(follower, &answer, visit);
         }
     }
@@ -414,7 +425,8 @@ void gateway_publisher_destroy(struct gateway_publisher **self)
     chains_destroy(&(*self)->chains);
     struct list *all = &(*self)->sent;
     list_move_all(all, &(*self)->collecting);
-    list_move_all(all, &(*self)->trials);
+    hash_destroy(&(*self)->collected);
+    hash_destroy(&(*self)->trials);
     LIST_POP_EACH (struct batch, batch, all, link) {
         list_move_all(all, &batch->followers);
         batch_free(batch);

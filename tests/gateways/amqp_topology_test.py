@@ -8,6 +8,7 @@ from contextlib import ExitStack, suppress
 from typing import Any
 
 import pika  # type: ignore[import]
+from amqp_wire import Wire, message
 from gateway_node import PATIENCE, Node, main, wait_for
 
 OPTIONS = "--amqp-port", "0"
@@ -150,6 +151,23 @@ def test_an_exclusive_queue_outlives_logd_but_not_its_owner(_: Node) -> None:
         wait_for(lambda: node.log().count('event="ready"') == 2)
         with connect(node) as heir:
             wait_for(lambda: answer(heir, "queue_declare", "own", durable=True) == "ok")
+
+
+def test_messages_for_many_queues_share_a_publish_for_each_queue(node: Node) -> None:
+    queues, count = [f"fan{number}" for number in range(200)], 100
+    with Wire(node) as wire:
+        for queue in queues:
+            wire.call(pika.spec.Queue.Declare(queue=queue, durable=True))
+            wire.call(pika.spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+        wire.call(pika.spec.Confirm.Select())
+        before = node.metric("publishes_total", "frontd-15")
+        with node.hang_gateway():  # the gateway then reads all messages together
+            wire.send(*(message("", number, "amq.fanout") for number in range(count)))
+        assert all(wire.confirms(count))
+        assert node.metric("publishes_total", "frontd-15") - before <= 10 * len(queues)
+        assert {wire.ready(queue) for queue in queues} == {count}
+        wire.consume(queues[-1], no_ack=True)
+        assert wire.numbers(count) == list(range(count))
 
 
 def test_native_streams_take_messages_but_are_no_queues(node: Node) -> None:
