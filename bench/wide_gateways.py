@@ -1,0 +1,45 @@
+"""Rows for scale.py, like those of many_things.py: Kafka's groups in a topic of many partitions,
+and an AMQP exchange with many queues."""
+import pika  # type: ignore[import]
+import plain_clients as plain
+from kafka.protocol import admin, commit  # type: ignore[import]
+from many_things import PAYLOAD, Node, Steps, stored
+
+GROUPS, MESSAGES = 20, 20
+
+
+def listed_groups(node: Node, ranges: list[range]) -> Steps:
+    def step() -> None:
+        link.call(admin.ListGroupsRequest[0]())
+        link.call(admin.DescribeGroupsRequest[0](["g0"]))
+
+    link = node.keep(plain.Kafka(node.gateway_port()))
+    node.topic("wide", ranges[-1].stop)
+    for numbers in ranges:
+        for group in range(GROUPS):
+            stored(link.call(commit.OffsetCommitRequest[2](
+                f"g{group}", -1, "", -1, [("wide", [(each, 0, "") for each in numbers])])))
+        yield step
+
+
+def fanout(node: Node, ranges: list[range]) -> Steps:
+    """The work of a step grows with the queues: each queue gets a copy of each message."""
+    def step() -> None:
+        for _ in range(MESSAGES):
+            channel.basic_publish("amq.fanout", "", PAYLOAD)
+        channel.tx_commit()
+
+    address = pika.ConnectionParameters("127.0.0.1", node.gateway_port(), heartbeat=0)
+    channel = node.cleanup.enter_context(pika.BlockingConnection(address)).channel()
+    channel.tx_select()
+    for numbers in ranges:
+        for number in numbers:
+            channel.queue_declare(f"q{number}", durable=True)
+            channel.queue_bind(f"q{number}", "amq.fanout")
+        yield step
+
+
+THINGS = {
+    "kafka-list": (f"partitions of {GROUPS} listed Kafka groups", 10, "kafka", listed_groups),
+    "fanout": (f"AMQP queues that each get {MESSAGES} messages", 5, "amqp", fanout),
+}
