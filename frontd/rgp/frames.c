@@ -346,6 +346,7 @@ static void session_room(void *ud)
 {
     struct session *self = ud;
     conn_retry(self->conn);
+    read_budget_resume(self);
     channels_touch_session(self);
     subscriptions_session_room(self);
 }
@@ -373,6 +374,7 @@ static void session_free(struct session *self)
     LIST_POP_EACH (struct request, request, &self->requests, of_session) {
         request->session = NULL;
     }
+    read_budget_close(&self->reads);
     to_logd_flush(self);
     quotas_leave(self);
     hash64_destroy(&self->by_corr);
@@ -469,6 +471,7 @@ static struct session *session_make(struct frontd *frontd, const struct limits_a
     /* This text is only for people. If it is too long, leave it empty. */
     (void) str_copy(self->address_text, sizeof(self->address_text), span_of(address_text));
     list_init(&self->requests);
+    read_budget_init(&self->reads);
     list_init(&self->channels);
     list_init(&self->subscriptions);
     list_init(&self->asked);

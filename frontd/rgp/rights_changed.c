@@ -51,6 +51,7 @@ static void check_reads(struct session *session)
             request->session = NULL;
         }
     }
+    read_budget_resume(session);
 }
 
 void rights_changed(struct session *session)

@@ -313,7 +313,7 @@ void session_request_end(struct session *self, struct request *request)
     list_remove(&request->of_session);
     self->request_count--;
     self->publish_bytes -= request->publish_bytes;
-    self->reply_bytes -= request->reply_bytes;
+    read_budget_release(self, request);
     conn_retry(self->conn);
 }
 

@@ -24,6 +24,7 @@
 #include "frontd/base/request.h"
 #include "frontd/session/outlet.h"
 #include "frontd/session/patience.h"
+#include "frontd/session/read_budget.h"
 
 /* Who the client is, as decided when it sent Hello. */
 struct identity {
@@ -104,9 +105,9 @@ struct session {
     int64_t move_balance;    /* see stream/moves.h; negative: it has spent from the advance */
     uint64_t held_jobs;      /* the sum over its consumers */
     uint64_t held_job_bytes; /* their size */
-    uint64_t reply_bytes;    /* reserved in the output queue for replies */
-    uint64_t page_bytes;     /* of the last records for it (crowd.h); 0: there were none */
-    struct list channels;    /* struct channel */
+    struct read_budget reads;
+    uint64_t page_bytes;  /* of the last records for it (crowd.h); 0: there were none */
+    struct list channels; /* struct channel */
     uint64_t channel_count;
     struct hash64 *by_number;  /* channels by number; NULL until needed */
     struct session_plan *plan; /* usually NULL */
