@@ -11,6 +11,7 @@ import time
 import ageing
 import machine
 import many_disks
+import many_readers
 import many_things
 import many_timers
 import pages
@@ -20,7 +21,7 @@ from many_things import Node
 from processes import exit_on_signals
 from settings import Settings
 
-THINGS = many_things.THINGS | wide_gateways.THINGS
+THINGS = many_things.THINGS | many_readers.THINGS | wide_gateways.THINGS
 STEPS, IDLE_SECONDS, NODES_AT_ONCE = 300, 5, 6
 SAVE_SECONDS = 1.2  # by then, logd has saved what has changed
 QUIET_KIB, SETTLE_TURNS_MAX = 200, 15
