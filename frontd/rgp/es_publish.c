@@ -13,6 +13,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/wire/batch_limit.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
@@ -200,7 +201,8 @@ static int publish_walk(struct publish *self)
         }
         if (result < 0) {
             publish_bad(self, (struct span){0}, result,
-                        result == ERR_TOO_LARGE ? "over a limit" : "topic: longer than 255 bytes");
+                        result == ERR_TOO_LARGE ? MESSAGE_LIMITS_TEXT
+                                                : "topic: longer than 255 bytes");
         } else if (last != NULL && span_equal(message.topic, self->topic) &&
                    last->messages.data + last->messages.size == message.field.data &&
                    message.reply_to.size == 0) {

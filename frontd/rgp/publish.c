@@ -55,7 +55,7 @@ static const char *publish_problem(const struct session *self, const struct publ
     if (publish->batch.size > self->frontd->settings->batch_bytes_max &&
         !self->outlet->checks_limits && !publish->large) {
         *ret_error = ERR_TOO_LARGE;
-        return "batch";
+        return "the batch is larger than limits.batch";
     }
     return NULL;
 }

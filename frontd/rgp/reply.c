@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/base/topic.h"
+#include "common/wire/batch_limit.h"
 #include "common/wire/batch.h"
 #include "common/wire/es.h"
 
@@ -26,8 +27,10 @@ static int reply_check(struct session *self, const struct frame_view *view,
         return frame_refuse(self, view, ERR_BAD_REQUEST,
                             "message.reply_to: only the server may set it");
     }
-    return result == 0 || result == ERR_PROTOCOL ? result
-                                                 : frame_refuse(self, view, result, "message");
+    return result == 0 || result == ERR_PROTOCOL
+               ? result
+               : frame_refuse(self, view, result,
+                              result == ERR_TOO_LARGE ? MESSAGE_LIMITS_TEXT : "message");
 }
 
 /* A reply to a topic is published there, with the rights of the responder. */

@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/wire/batch_limit.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -57,7 +58,7 @@ static int request_check(struct session *session, const struct request_view *req
         return ERR_DENIED;
     }
     if (result == ERR_TOO_LARGE) {
-        *ret_problem = "message";
+        *ret_problem = MESSAGE_LIMITS_TEXT;
     } else if (result == ERR_BAD_REQUEST) {
         *ret_problem = "topic is too long";
     }

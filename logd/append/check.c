@@ -5,6 +5,7 @@
 #include "common/base/key_filter.h"
 #include "common/packed/packed.h"
 #include "common/schedule/timer_record.h"
+#include "common/wire/batch_limit.h"
 #include "common/wire/large.h"
 #include "common/wire/record_size.h"
 #include "logd/ids/ids.h"
@@ -190,6 +191,7 @@ static int picking_next(struct picking *self, struct publish *publish, struct sp
     struct span own = span_make(before.data, before.size - rest->size);
     uint32_t number = self->records++;
     int error = batch_check(own, limits, &summary, &at_fault);
+    const char *limit = error == ERR_TOO_LARGE ? batch_limit_exceeded(own, limits, 0) : NULL;
     LOCAL_BUF(why);
     error = error == 0 ? check_timers(publish, own, summary.has_timers, &at_fault, &why) : error;
     if (number >= limits->records_max) {
@@ -199,8 +201,8 @@ static int picking_next(struct picking *self, struct publish *publish, struct sp
         return error;
     }
     if (error != 0) {
-        publish_add_exception(publish,
-                              &(struct publish_exception){.record = number, .error = error});
+        publish_add_exception(publish, &(struct publish_exception){
+                                           .record = number, .error = error, .detail = limit});
         return 1;
     }
     memcpy(payload_data(self->picked) + self->size, own.data, own.size);
@@ -325,6 +327,9 @@ int publish_check_batch(struct publish *publish, uint32_t *ret_record, struct bu
         return publish_check_packed(publish, &limits);
     }
     int error = batch_check(publish->batch.bytes, &limits, &summary, ret_record);
+    if (error == ERR_TOO_LARGE) {
+        buf_append_text(why, batch_limit_exceeded(publish->batch.bytes, &limits, *ret_record));
+    }
     error = error == 0
                 ? check_timers(publish, publish->batch.bytes, summary.has_timers, ret_record, why)
                 : error;

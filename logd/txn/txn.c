@@ -4,6 +4,7 @@
 
 #include "common/base/search.h"
 #include "common/schedule/timer_record.h"
+#include "common/wire/batch_limit.h"
 #include "common/wire/hot.h"
 #include "common/wire/txn.h"
 #include "logd/consumers/remote.h"
@@ -229,6 +230,8 @@ static int check_output(struct attempt *self, uint32_t i)
     int error = batch_check(batch, &limits, &summary, &self->error.record);
     if (error == ERR_PROTOCOL) {
         error = refuse(self, ERR_BAD_REQUEST, "the record is malformed");
+    } else if (error == ERR_TOO_LARGE) {
+        error = refuse(self, error, batch_limit_exceeded(batch, &limits, self->error.record));
     } else if (error == 0 && (are_required || (are_optional && summary.with_id != 0))) {
         error = check_ids(self, batch, are_required);
     }
