@@ -9,7 +9,7 @@
 #include "client/admin/admin.h"
 #include "client/admin/specs.h"
 #include "client/base/to_wire.h"
-#include "client/conn/call.h"
+#include "client/conn/background.h"
 
 char *text_copy(const char *text)
 {
@@ -349,13 +349,13 @@ static bool timers_have_ids(struct timers_view request)
     return record.id.size != 0;
 }
 
-int admin_ask_timers(struct rg_client *client, struct call *call)
+int admin_ask_timers(struct rg_client *client, struct call *call, const struct on_answer *later)
 {
     struct span body = buf_span(&call->body);
-    return !repeat_is_harmless(repeat_of_frame(call->field, body)) &&
-                   timers_have_ids(timers_view(body))
-               ? call_ask_with_id(client, call, RAILGUN__FRAME__BODY_TIMERS_OK)
-               : call_ask(client, call, RAILGUN__FRAME__BODY_TIMERS_OK);
+    call->has_id = !repeat_is_harmless(repeat_of_frame(call->field, body)) &&
+                   timers_have_ids(timers_view(body));
+    return later != NULL ? background_ask(client, call, RAILGUN__FRAME__BODY_TIMERS_OK, *later)
+                         : call_ask(client, call, RAILGUN__FRAME__BODY_TIMERS_OK);
 }
 
 /* Requests that rg_raw_request refuses, because only the library can handle their answers. */
@@ -388,12 +388,8 @@ int rg_raw_request(struct rg_client *client, uint32_t field, const void *body, s
     }
     struct call call = {.field = field};
     buf_append(&call.body, span_make(body, size));
-    client_lock(client);
-    bool is_too_large = size + FRAME_HEAD_SIZE_MAX > client->limits.frame_bytes_max;
-    client_unlock(client);
-    result = is_too_large ? error_note(ERR_TOO_LARGE, "larger than a frame may be")
-             : field == RAILGUN__FRAME__BODY_TIMERS ? admin_ask_timers(client, &call)
-                                                    : call_ask(client, &call, 0);
+    result = field == RAILGUN__FRAME__BODY_TIMERS ? admin_ask_timers(client, &call, NULL)
+                                                  : call_ask(client, &call, 0);
     if (call.ret_field != 0 && ret_field != NULL) {
         *ret_field = call.ret_field;
     }

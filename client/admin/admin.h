@@ -4,6 +4,7 @@
 #define CLIENT_ADMIN_ADMIN_H
 
 #include "client/base/client.h"
+#include "client/base/event_loop.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -36,8 +37,9 @@ int admin_check_removal(struct rg_client *client, const char *function, const ch
 int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *request,
               uint32_t ok_field, ProtobufCMessage **ret_ok);
 
-/* Like call_ask, for a Timers request. It is sent again if it only reads, or has message IDs. */
-int admin_ask_timers(struct rg_client *client, struct call *call);
+/* Like call_ask, for a Timers request. It is sent again if it only reads, or has message IDs.
+ * With `later`, it is like background_ask. */
+int admin_ask_timers(struct rg_client *client, struct call *call, const struct on_answer *later);
 
 /* The scope of a request with these flags of railgun.h. */
 Railgun__Scope admin_scope(unsigned flags);

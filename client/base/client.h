@@ -101,6 +101,8 @@ struct call {
     struct buf body;
     struct deadline deadline;
     bool may_repeat;  /* the request may be sent again on the next connection */
+    bool has_id;      /* it is a change that a message ID makes count once */
+    bool is_paused;   /* see call_pause */
     bool is_sent;     /* the request was sent on this connection */
     bool may_be_done; /* it is a change, and the answer to an earlier attempt was lost */
     bool is_open;

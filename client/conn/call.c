@@ -80,6 +80,13 @@ void call_start(struct rg_client *client, struct call *call, uint64_t deadline_u
     }
 }
 
+void call_pause(struct rg_client *client, struct call *call, uint64_t pause_us)
+{
+    call_await(client, call, client->next_corr++, client_now_us() + pause_us);
+    call->is_sent = false;
+    call->is_paused = true;
+}
+
 static void call_remove(struct rg_client *client, struct call *call)
 {
     void *removed = hash64_remove(client->pending, call->pending.corr);
@@ -118,17 +125,13 @@ static bool is_passing(int result)
     return error_is_for_now(result) && result != ERR_CORRUPT;
 }
 
-/* Wait before a request is sent again; the lock is released meanwhile. Returns false if there is
- * no time for it. */
-static bool call_pause_for_retry(struct rg_client *client, uint64_t deadline_us, uint64_t *pause_us)
+/* Wait before a request is sent again; the lock is released meanwhile. Returns false if the client
+ * is closing. */
+static bool call_sleep(struct rg_client *client, uint64_t pause_us)
 {
-    if (client->is_closing || client_now_us() + *pause_us >= deadline_us) {
-        return false;
-    }
     lock_give(&client->lock);
-    (void) poll(NULL, 0, (int) (*pause_us / 1000));
+    (void) poll(NULL, 0, (int) (pause_us / 1000));
     lock_take(&client->lock);
-    *pause_us = backoff_next(*pause_us, CALL_RETRY_US_MIN, CALL_RETRY_US_MAX);
     return !client->is_closing;
 }
 
@@ -137,10 +140,10 @@ bool call_outwaits_scan(struct rg_client *client, int result, uint64_t began_us)
     if (result != ERR_OVERLOADED) {
         return false;
     }
-    uint64_t pause_us = SCAN_RETRY_US;
     client_lock(client);
-    bool has_time =
-        call_pause_for_retry(client, client_request_deadline(client, began_us), &pause_us);
+    bool has_time = !client->is_closing &&
+                    client_now_us() + SCAN_RETRY_US < client_request_deadline(client, began_us) &&
+                    call_sleep(client, SCAN_RETRY_US);
     client_unlock(client);
     return has_time;
 }
@@ -166,36 +169,62 @@ static bool call_outwaits(const struct call *call, int result)
            call->field != RAILGUN__FRAME__BODY_ACCESS && call->field != RAILGUN__FRAME__BODY_VERIFY;
 }
 
-static int call_ask_until(struct rg_client *client, struct call *call, uint32_t ok_field,
-                          uint64_t deadline_us)
+static bool is_unsure(int result)
 {
-    int result = 0;
-    char refusal[256] = ""; /* why the server refused an earlier attempt */
-    if (client->is_closing) {
-        result = ERR_CLOSED;
-    } else {
-        uint64_t pause_us = CALL_RETRY_US_MIN;
-        do {
-            result = call_wait(client, call, deadline_us);
-            if (result < 0 && call->ret_field == RAILGUN__FRAME__BODY_ERROR) {
-                (void) error_note_body(result, call->ret_body.bytes);
-                (void) snprintf(refusal, sizeof(refusal), "%s", rg_last_error(client));
-            }
-        } while (call_outwaits(call, result) &&
-                 call_pause_for_retry(client, deadline_us - 2 * call_margin_us(client, call),
-                                      &pause_us));
-    }
-    if (call->may_be_done && is_passing(result)) {
-        call->ret_field = 0; /* the last answer is not the result */
-        return error_note(ERR_TIMEOUT, "an answer was lost; then: %s", refusal);
-    }
-    bool is_up = client->state == CLIENT_UP;
+    const struct err_info *info = err_find(result);
+    return result < 0 && info != NULL && info->class_ == ERR_CLASS_UNSURE;
+}
+
+struct attempts attempts_begin(const struct rg_client *client, uint64_t from_us)
+{
+    return (struct attempts){.deadline_us = client_request_deadline(client, from_us),
+                             .began_us = from_us,
+                             .pause_us = CALL_RETRY_US_MIN};
+}
+
+uint64_t attempts_next(struct rg_client *client, struct attempts *self, const struct call *call)
+{
+    int result = call->result;
     if (result < 0 && call->ret_field == RAILGUN__FRAME__BODY_ERROR) {
-        return result; /* error_note_body has noted the details */
+        (void) error_note_body(result, call->ret_body.bytes);
+        (void) snprintf(self->refusal, sizeof(self->refusal), "%s", rg_last_error(client));
+    }
+    if (call->has_id && is_unsure(result)) {
+        self->is_unsure = true;
+        self->deadline_us = min_u64(self->deadline_us, self->began_us + ID_KNOWN_US);
+    }
+    bool repeats =
+        call->has_id ? is_unsure(result) || is_passing(result) : call_outwaits(call, result);
+    if (!repeats || client->is_closing) {
+        return 0;
+    }
+    uint64_t pause_us = self->pause_us;
+    uint64_t margin_us = call->has_id ? 0 : 2 * call_margin_us(client, call);
+    self->pause_us = backoff_next(pause_us, CALL_RETRY_US_MIN, CALL_RETRY_US_MAX);
+    return client_now_us() + pause_us + margin_us < self->deadline_us ? pause_us : 0;
+}
+
+int attempts_result(struct rg_client *client, const struct attempts *self, struct call *call,
+                    uint32_t ok_field)
+{
+    int result = call->result;
+    bool is_refused = result < 0 && call->ret_field == RAILGUN__FRAME__BODY_ERROR;
+    /* These answers hold for the earlier copies, too. */
+    bool is_final = result == 0 || result == ERR_NOT_FOUND || result == ERR_BAD_REQUEST;
+    if ((call->may_be_done && is_passing(result)) ||
+        (self->is_unsure && !is_final && result != ERR_TIMEOUT)) {
+        call->ret_field = 0; /* the last answer is not the result */
+        return error_note(ERR_TIMEOUT, "an answer was lost; then: %s",
+                          is_refused ? self->refusal : rg_error_text(result));
+    }
+    if (is_refused) {
+        return error_note_body(result, call->ret_body.bytes);
     }
     if (result == ERR_TIMEOUT) {
-        return error_note(result, "%s%s%s", is_up ? "no answer in time" : "the connection was lost",
-                          refusal[0] != '\0' ? "; before that: " : "", refusal);
+        return error_note(result, "%s%s%s",
+                          client->state == CLIENT_UP ? "no answer in time"
+                                                     : "the connection was lost",
+                          self->refusal[0] != '\0' ? "; before that: " : "", self->refusal);
     }
     if (result < 0) {
         return error_note(result, "%s", rg_error_text(result));
@@ -207,72 +236,55 @@ static int call_ask_until(struct rg_client *client, struct call *call, uint32_t 
     return 0;
 }
 
-int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_field)
+int call_check_size(const struct rg_client *client, const struct call *call)
 {
-    return call_ask_until(client, call, ok_field, client_request_deadline(client, client_now_us()));
+    uint32_t max = client->limits.frame_bytes_max;
+    if (call->body.size + FRAME_HEAD_SIZE_MAX > max) {
+        return error_note(ERR_TOO_LARGE,
+                          "the request has %zu bytes, and the server's frames at most %u",
+                          call->body.size, max);
+    }
+    return 0;
 }
 
-/* Refuse text that is not UTF-8. Otherwise the server would close the connection, and all open
- * requests on it would fail. */
-static int call_check_texts(const struct call *call)
+int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_field)
 {
+    int result = client->is_closing ? error_note(ERR_CLOSED, "%s", rg_error_text(ERR_CLOSED))
+                                    : call_check_size(client, call);
+    if (result != 0) {
+        return result;
+    }
+    struct attempts attempts = attempts_begin(client, client_now_us());
+    uint64_t pause_us = 0;
+    do {
+        attempts.began_us = client_now_us();
+        (void) call_wait(client, call, attempts.deadline_us); /* the call has the result */
+        pause_us = attempts_next(client, &attempts, call);
+    } while (pause_us != 0 && call_sleep(client, pause_us));
+    return attempts_result(client, &attempts, call, ok_field);
+}
+
+int call_prepare(struct call *call)
+{
+    /* After such a text the server would close the connection, with all its open requests. */
     const ProtobufCMessageDescriptor *type = body_type_of(call->field);
     if (type != NULL && scan_check(buf_span(&call->body), type, &scan_own) == ERR_PROTOCOL) {
         return error_note(ERR_BAD_REQUEST, "a text in it is not UTF-8");
     }
+    call->may_repeat = repeat_is_harmless(call_traits(call));
     return 0;
 }
 
 int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
 {
-    int result = call_check_texts(call);
+    int result = call_prepare(call);
     if (result != 0) {
         return result;
     }
-    call->may_repeat = repeat_is_harmless(call_traits(call));
     client_lock(client);
     result = call_ask_locked(client, call, ok_field);
     client_unlock(client);
     return result;
-}
-
-static bool is_unsure(int result)
-{
-    const struct err_info *info = err_find(result);
-    return result < 0 && info != NULL && info->class_ == ERR_CLASS_UNSURE;
-}
-
-int call_ask_with_id(struct rg_client *client, struct call *call, uint32_t ok_field)
-{
-    INVARIANT(!call->may_repeat);
-
-    int result = call_check_texts(call);
-    if (result != 0) {
-        return result;
-    }
-    uint64_t pause_us = CALL_RETRY_US_MIN;
-    bool may_be_done = false;
-    client_lock(client);
-    uint64_t deadline_us = client_request_deadline(client, client_now_us());
-    do {
-        uint64_t began_us = client_now_us();
-        result = call_ask_until(client, call, ok_field, deadline_us);
-        if (is_unsure(result)) {
-            may_be_done = true;
-            deadline_us = min_u64(deadline_us, began_us + ID_KNOWN_US);
-        }
-    } while ((is_unsure(result) || is_passing(result)) &&
-             call_pause_for_retry(client, deadline_us, &pause_us));
-    client_unlock(client);
-    /* These answers hold for the earlier copies, too. */
-    bool is_final = result == 0 || result == ERR_NOT_FOUND || result == ERR_BAD_REQUEST;
-    if (!may_be_done || is_final || result == ERR_TIMEOUT) {
-        return result;
-    }
-    call->ret_field = 0; /* the last answer is not the result */
-    char last[256];
-    (void) snprintf(last, sizeof(last), "%s", rg_last_error(client));
-    return error_note(ERR_TIMEOUT, "an answer was lost; then: %s", last);
 }
 
 void call_release(struct call *call)
@@ -285,7 +297,9 @@ void call_release(struct call *call)
 void calls_up(struct rg_client *client)
 {
     LIST_EACH (struct call, call, &client->calls, of_calls) {
-        call_send(client, call);
+        if (!call->is_paused) {
+            call_send(client, call);
+        }
     }
 }
 

@@ -104,6 +104,10 @@ static void channel_attach(struct channel *self)
     self->attach.channel = self->number;
     self->attach.on_done = channel_answered;
     self->attach.ud = self;
+    if (call_check_size(client, &self->attach) != 0) {
+        channel_end(self, CHANNEL_CLOSED, ERR_TOO_LARGE, span_of(rg_last_error(client)));
+        return;
+    }
     call_start(client, &self->attach, client_request_deadline(client, client_now_us()));
 }
 

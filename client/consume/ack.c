@@ -534,13 +534,22 @@ static bool waiting_has(struct ack_book *self, uint64_t open_below)
     return has_some;
 }
 
+bool acks_hurry_publishes(struct rg_consumer *consumer, uint64_t open_below)
+{
+    struct rg_client *client = consumer->client;
+    if (!waiting_has(&consumer->acks, open_below) || client->is_closing) {
+        return false;
+    }
+    publish_seal_all(client);
+    client_wake(client);
+    return true;
+}
+
 void acks_await_publishes(struct rg_consumer *consumer)
 {
     struct rg_client *client = consumer->client;
     uint64_t open_below = client->pub.next_serial;
-    while (waiting_has(&consumer->acks, open_below) && !client->is_closing) {
-        publish_seal_all(client);
-        client_wake(client);
+    while (acks_hurry_publishes(consumer, open_below)) {
         /* the loop checks the condition; each publish has a deadline */
         (void) cond_wait_until(&consumer->channel.changed, &client->lock,
                                client_now_us() + WAITING_LOOK_US);
@@ -549,8 +558,8 @@ void acks_await_publishes(struct rg_consumer *consumer)
 
 /* --- the program's calls --- */
 
-static int ack_check(const struct rg_consumer *consumer, uint64_t first, uint64_t last,
-                     const char *function)
+int ack_check(const struct rg_consumer *consumer, uint64_t first, uint64_t last,
+              const char *function)
 {
     if (consumer == NULL) {
         return error_note(ERR_USAGE, "%s: consumer is NULL", function);
@@ -574,9 +583,8 @@ int rg_ack(struct rg_consumer *consumer, uint64_t first, uint64_t last)
     return result;
 }
 
-/* Refuse text that is not UTF-8. Otherwise the server would close the connection. */
-static int nack_check(const struct rg_consumer *consumer, uint64_t first, uint64_t last,
-                      const struct rg_nack *nack, const char *function)
+int nack_check(const struct rg_consumer *consumer, uint64_t first, uint64_t last,
+               const struct rg_nack *nack, const char *function)
 {
     int result = ack_check(consumer, first, last, function);
     if (result == 0 && nack != NULL && nack->reason != NULL && !pb_is_text(span_of(nack->reason))) {
@@ -657,10 +665,9 @@ int consumer_nack_unseen(struct rg_consumer *consumer, uint64_t first, uint64_t 
     return result;
 }
 
-/* --- waiting for the answer --- */
+/* --- for ack_sync.c --- */
 
-/* Were all of these offsets taken on this connection, acknowledged or not? Book's lock held. */
-static bool acks_know(const struct ack_book *self, uint64_t first, uint64_t last)
+bool acks_know(const struct ack_book *self, uint64_t first, uint64_t last)
 {
     struct range range;
     while (first <= last) {
@@ -691,61 +698,10 @@ static bool acks_take_again(struct rg_consumer *consumer, uint64_t first, uint64
     return true;
 }
 
-/* Returns the server's first error for an offset in this range. Messages that the group cannot
- * reject (ERR_BAD_CONFIG) stay with the caller. */
-static int results_read(struct ack_book *book, struct span body, uint64_t first, uint64_t last)
-{
-    int result = 0;
-    VIEW_EACH (ack_result, one, ack_ok_view(body).results) { /* ExtendOk has the same field */
-        int code = error_of_wire(one.code);
-        bool is_asked = one.first <= last && one.last >= first;
-        bool is_kept = code == ERR_BAD_CONFIG && is_asked;
-        if (is_kept && one.first != 0 && one.first <= one.last) {
-            lock_take(&book->lock);
-            ranges_set(book->delivered, one.first, one.last, 0);
-            lock_give(&book->lock);
-        }
-        if (result == 0 && code != 0 && code != ERR_ALREADY && is_asked) {
-            result = error_note(code, "offsets %llu..%llu: %s", (unsigned long long) one.first,
-                                (unsigned long long) one.last, rg_error_text(code));
-        }
-    }
-    return result;
-}
-
-/* Returns an error if the connection that delivered the messages is lost. Client's lock held. */
-static int connection_check(const struct rg_consumer *consumer)
-{
-    bool is_up =
-        consumer->channel.state == CHANNEL_UP &&
-        (consumer->client->state == CLIENT_UP || consumer->client->state == CLIENT_DRAINING);
-    return is_up ? 0
-                 : error_note(ERR_NOT_DELIVERED, "the connection that delivered it is lost: it "
-                                                 "will be delivered again");
-}
-
-/* Send a request about these messages and read its results. Client's lock held. */
-static int settle_ask(struct rg_consumer *consumer, struct call *call, uint32_t ok_field,
-                      uint64_t first, uint64_t last)
-{
-    call->channel = consumer->channel.number;
-    int result = call_ask_locked(consumer->client, call, ok_field);
-    return result == 0 ? results_read(&consumer->acks, call->ret_body.bytes, first, last) : result;
-}
-
-/* Encode the frame that rg_ack_sync or rg_nack_sync sends: all earlier acknowledgements, then this
- * range as acknowledged or nacked. Client's lock held. */
-static int ack_sync_encode(struct rg_consumer *consumer, uint64_t first, uint64_t last,
-                           const struct rg_nack *nack, struct buf *body)
+bool acks_encode_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
+                      const struct rg_nack *nack, struct buf *body)
 {
     struct ack_book *book = &consumer->acks;
-    int result = connection_check(consumer);
-    if (result < 0) {
-        return result;
-    }
-    if (consumer->is_exclusive && !consumer->is_active) {
-        return error_note(ERR_FENCED, "another consumer of the group is active");
-    }
     lock_take(&book->lock);
     bool is_known = acks_take_again(consumer, first, last);
     if (is_known) {
@@ -760,99 +716,5 @@ static int ack_sync_encode(struct rg_consumer *consumer, uint64_t first, uint64_
         acks_encode(consumer, body);
     }
     lock_give(&book->lock);
-    if (!is_known) {
-        return error_note(ERR_NOT_DELIVERED, "not delivered on this connection, or given back, as "
-                                             "after a failed publish of this client");
-    }
-    VIEW_WRITE(body, ack, .sync = true, .epoch = consumer->epoch);
-    return 0;
-}
-
-struct sync {
-    struct rg_consumer *consumer;
-    uint64_t seeks; /* of the consumer, when the Ack was sent */
-};
-
-/* Runs before the next frame is handled: a copy that arrives later is a new delivery. So is one
- * that has come after a seek. */
-static void sync_answered(struct call *call)
-{
-    const struct sync *sync = call->ud;
-    if (call->ret_field == RAILGUN__FRAME__BODY_ACK_OK && sync->seeks == sync->consumer->seeks) {
-        consumer_skip_settled(sync->consumer, buf_span(&call->body), call->ret_body.bytes,
-                              acks_resume(&sync->consumer->acks, 0));
-    }
-}
-
-static int settle_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last,
-                       const struct rg_nack *nack, const char *function)
-{
-    int result = nack_check(consumer, first, last, nack, function);
-    if (result == 0) {
-        result = client_check_blocking(consumer->client, function);
-    }
-    if (result < 0) {
-        return result;
-    }
-    struct rg_client *client = consumer->client;
-    if (nack == NULL && atomic_load(&client->pub.open_below) != 0) {
-        consumer_ack(consumer, first, last); /* if it is given back, it is not known below */
-    }
-    client_lock(client);
-    if (nack == NULL) {
-        acks_await_publishes(consumer);
-    }
-    consumer_await_return(consumer);
-    struct sync sync = {consumer, consumer->seeks};
-    struct call call = {.field = RAILGUN__FRAME__BODY_ACK, .on_done = sync_answered, .ud = &sync};
-    result = ack_sync_encode(consumer, first, last, nack, &call.body);
-    if (result == 0) {
-        consumer_skip_returned(consumer, buf_span(&call.body));
-        consumer_expect_rewinds(consumer, buf_span(&call.body));
-        result = settle_ask(consumer, &call, RAILGUN__FRAME__BODY_ACK_OK, first, last);
-    }
-    client_unlock(client);
-    call_release(&call);
-    return result;
-}
-
-int rg_ack_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last)
-{
-    return settle_sync(consumer, first, last, NULL, "rg_ack_sync");
-}
-
-int rg_nack_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last,
-                 const struct rg_nack *nack)
-{
-    return nack == NULL ? error_note(ERR_USAGE, "rg_nack_sync: nack is NULL")
-                        : settle_sync(consumer, first, last, nack, "rg_nack_sync");
-}
-
-int rg_extend(struct rg_consumer *consumer, uint64_t first, uint64_t last)
-{
-    int result = ack_check(consumer, first, last, "rg_extend");
-    if (result == 0) {
-        result = client_check_blocking(consumer->client, "rg_extend");
-    }
-    if (result < 0) {
-        return result;
-    }
-    struct rg_client *client = consumer->client;
-    struct call call = {.field = RAILGUN__FRAME__BODY_EXTEND};
-    acks_append_range(&call.body, EXTEND__RANGES, first, last);
-    client_lock(client);
-    consumer_await_return(consumer);
-    result = connection_check(consumer);
-    if (result == 0) {
-        result = settle_ask(consumer, &call, RAILGUN__FRAME__BODY_EXTEND_OK, first, last);
-    }
-    /* The server has only extended a new delivery if the caller's copy was taken back. */
-    lock_take(&consumer->acks.lock);
-    if (result == 0 && !acks_know(&consumer->acks, first, last)) {
-        result = error_note(ERR_NOT_DELIVERED, "it was taken back, and is delivered again");
-    }
-    lock_give(&consumer->acks.lock);
-    client_unlock(client);
-    call_release(&call);
-    return result;
+    return is_known;
 }

@@ -208,6 +208,8 @@ void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_
 void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last);
 /* Wait until the consumer is no longer away: it gives up after the request timeout. */
 void consumer_await_return(struct rg_consumer *self);
+/* Would consumer_await_return wait? The wait's time limit begins with the first call. */
+bool consumer_must_await_return(struct rg_consumer *self);
 /* Add first..last to away.doubtful. */
 void consumer_doubt(struct rg_consumer *self, uint64_t first, uint64_t last);
 /* It has messages or events for its callbacks. */
@@ -328,6 +330,21 @@ void acks_send(struct rg_consumer *consumer);
 void acks_follow_publishes(struct rg_client *client);
 /* Wait until that has happened for the present acknowledgements. Client's lock held. */
 void acks_await_publishes(struct rg_consumer *consumer);
+/* Does an acknowledgement still wait that was made when publishing.next_serial was at most
+ * `open_below`? Then send the open publishes now. Client's lock held. */
+bool acks_hurry_publishes(struct rg_consumer *consumer, uint64_t open_below);
+/* Check the arguments of a public function. Return 0, or an error, noted for rg_last_error. A
+ * reason that is not UTF-8 is refused, because the server would close the connection. */
+int ack_check(const struct rg_consumer *consumer, uint64_t first, uint64_t last,
+              const char *function);
+int nack_check(const struct rg_consumer *consumer, uint64_t first, uint64_t last,
+               const struct rg_nack *nack, const char *function);
+/* Were all of these offsets taken on this connection, acknowledged or not? Book's lock held. */
+bool acks_know(const struct ack_book *self, uint64_t first, uint64_t last);
+/* Encode all earlier acknowledgements, and then this range as acknowledged or nacked. Returns false
+ * if the range was not taken on this connection. Client's lock held. */
+bool acks_encode_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
+                      const struct rg_nack *nack, struct buf *body);
 /* Like acks_send, for all consumers that are due. */
 void consumers_send_acks(struct rg_client *client, uint64_t now_us);
 /* Queue an Ack frame with this body, if it is not empty, and empty it. Client's lock held. */

@@ -128,15 +128,20 @@ void consumer_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms)
     (void) pthread_cond_signal(&consumer->client->second_sender.changed);
 }
 
-void consumer_await_return(struct rg_consumer *self)
+bool consumer_must_await_return(struct rg_consumer *self)
 {
     if (consumer_is_away(self)) {
         self->away.until_us =
             min_u64(self->away.until_us, client_request_deadline(self->client, client_now_us()));
+        return true;
     }
     /* After the drain of a consumer that moves, its connection is about to end. */
-    while (consumer_is_away(self) ||
-           (self->is_moving && !self->drain.is_open && self->channel.state == CHANNEL_UP)) {
+    return self->is_moving && !self->drain.is_open && self->channel.state == CHANNEL_UP;
+}
+
+void consumer_await_return(struct rg_consumer *self)
+{
+    while (consumer_must_await_return(self)) {
         /* the loop checks the condition */
         (void) cond_wait_until(&self->channel.changed, &self->client->lock,
                                client_now_us() + LOOK_US);

@@ -6,7 +6,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
-#include "client/conn/call.h"
+#include "client/conn/background.h"
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"
 
@@ -215,53 +215,111 @@ int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
     }
 }
 
-/* Lock held; the consumer is attached. If that ends meanwhile, nothing has come. */
-static int consumer_ask(struct rg_consumer *self, uint32_t count, uint64_t until_us)
+/* --- consumers on demand --- */
+
+struct pull {
+    struct background background;
+    struct rg_consumer *consumer;
+    uint32_t count;
+    unsigned generation; /* of the consumer, when the Pull was sent */
+    bool is_late;        /* the time was over before the Pull could be sent */
+};
+
+/* Encode the Pull. Returns 0, ERR_AGAIN while the consumer cannot pull, or ERR_CLOSED. */
+static int pull_encode(struct pull *self)
 {
-    struct call call = {.channel = self->channel.number, .field = RAILGUN__FRAME__BODY_PULL};
-    unsigned generation = atomic_load(&self->generation);
+    struct rg_consumer *consumer = self->consumer;
+    struct call *call = &self->background.call;
+    uint64_t until_us = self->background.waits_until_us;
     uint64_t now_us = client_now_us();
-    VIEW_WRITE(
-        &call.body, pull, WITH(messages, count), WITH(bytes, self->options.prefetch_bytes),
-        WITH(wait_ms, (uint32_t) (until_us > now_us ? (until_us - now_us + 999) / 1000 : 0)));
-    busy_end(self);
-    acks_send(self); /* they may make room for the next messages */
-    self->window.granted += count;
-    int result = call_wait(self->client, &call, client_request_deadline(self->client, until_us));
-    if (generation != atomic_load(&self->generation)) {
-        result = 0;
-    } else if (result == 0) {
-        self->window.granted = 0;
-    } else {
-        result = call.ret_field == RAILGUN__FRAME__BODY_ERROR
-                     ? error_note_body(result, call.ret_body.bytes)
-                     : error_note(result, "%s", rg_error_text(result));
+    if (consumer->channel.state != CHANNEL_UP || atomic_load(&consumer->is_draining)) {
+        return channel_wait(&consumer->channel, 0);
     }
-    call_release(&call);
+    call->channel = consumer->channel.number;
+    self->generation = atomic_load(&consumer->generation);
+    VIEW_WRITE(
+        &call->body, pull, WITH(messages, self->count),
+        WITH(bytes, consumer->options.prefetch_bytes),
+        WITH(wait_ms, (uint32_t) (until_us > now_us ? (until_us - now_us + 999) / 1000 : 0)));
+    busy_end(consumer);
+    acks_send(consumer); /* they may make room for the next messages */
+    consumer->window.granted += self->count;
+    return 0;
+}
+
+static int pull_prepare(struct background *background)
+{
+    struct pull *self = LIST_ENTRY(background, struct pull, background);
+    int result = pull_encode(self);
+    self->is_late = result == ERR_AGAIN && client_now_us() >= background->waits_until_us;
+    return self->is_late ? ERR_TIMEOUT : result;
+}
+
+/* If the consumer was not attached all the time, nothing has come. */
+static int pull_finish(struct background *background, int result)
+{
+    struct pull *self = LIST_ENTRY(background, struct pull, background);
+    bool was_sent = background->call.body.size != 0;
+    if (self->is_late ||
+        (was_sent && self->generation != atomic_load(&self->consumer->generation))) {
+        return 0;
+    }
+    if (result == 0) {
+        self->consumer->window.granted = 0;
+    }
     return result;
+}
+
+static int pull_init(struct pull *self, struct rg_consumer *consumer, uint32_t count,
+                     uint32_t wait_ms)
+{
+    *self =
+        (struct pull){.background = {.call = {.field = RAILGUN__FRAME__BODY_PULL},
+                                     .prepare = pull_prepare,
+                                     .finish = pull_finish,
+                                     .waits_until_us = client_now_us() + (uint64_t) wait_ms * 1000},
+                      .consumer = consumer,
+                      .count = count};
+    if (consumer == NULL || count == 0 || (consumer->flags & RG_CONSUME_ON_DEMAND) == 0) {
+        return error_note(ERR_USAGE, "rg_consumer_pull: needs a count and a consumer on demand");
+    }
+    return client_check_blocking(consumer->client, "rg_consumer_pull");
+}
+
+int pull_begin(struct rg_consumer *consumer, uint32_t count, uint32_t wait_ms,
+               struct on_answer on_answer)
+{
+    struct pull pull;
+    int result = pull_init(&pull, consumer, count, wait_ms);
+    if (result != 0) {
+        return result;
+    }
+    pull.background.on_answer = on_answer;
+    return background_start(consumer->client, mem_copy(&pull, sizeof(pull)));
 }
 
 int rg_consumer_pull(struct rg_consumer *consumer, uint32_t count, uint32_t wait_ms)
 {
-    if (consumer == NULL || count == 0 || (consumer->flags & RG_CONSUME_ON_DEMAND) == 0) {
-        return error_note(ERR_USAGE, "rg_consumer_pull: needs a count and a consumer on demand");
-    }
-    struct rg_client *client = consumer->client;
-    int result = client_check_blocking(client, "rg_consumer_pull");
-    if (result < 0) {
+    struct pull pull;
+    struct call *call = &pull.background.call;
+    int result = pull_init(&pull, consumer, count, wait_ms);
+    if (result != 0) {
         return result;
     }
-    uint64_t until_us = client_now_us() + (uint64_t) wait_ms * 1000;
+    struct rg_client *client = consumer->client;
     client_lock(client);
-    while (result == 0 &&
-           (consumer->channel.state != CHANNEL_UP || atomic_load(&consumer->is_draining))) {
-        result = channel_wait(&consumer->channel, until_us);
+    while ((result = pull_prepare(&pull.background)) == ERR_AGAIN) {
+        (void) channel_wait(&consumer->channel, pull.background.waits_until_us); /* see the loop */
     }
     if (result == 0) {
-        result = consumer_ask(consumer, count, until_us);
+        struct attempts attempts = attempts_begin(client, pull.background.waits_until_us);
+        (void) call_wait(client, call, attempts.deadline_us); /* the call has the result */
+        result = attempts_result(client, &attempts, call, 0);
     }
+    result = pull_finish(&pull.background, result);
     client_unlock(client);
-    return result == ERR_AGAIN ? 0 : result;
+    call_release(call);
+    return result;
 }
 
 void consumer_free_taken(struct rg_consumer *consumer)

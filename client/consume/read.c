@@ -36,7 +36,6 @@ enum {
     READ_WAIT_MS_MAX = 1000,   /* at the end of the stream: longest wait in the server */
     AHEAD_BYTES_MAX = 2 << 20, /* most bytes in pages that wait for the caller */
     AHEAD_PAGES_MAX = 64,
-    HISTORY_LOOK_MS = 5, /* a reader with a key does not return when it has reached the end */
 };
 
 struct page {
@@ -281,6 +280,7 @@ static void reader_answered(struct call *call)
 {
     struct ask *answered = call->ud;
     struct rg_reader *self = answered->reader;
+    bool has_waited = reader_has_seen_all(self);
     answered->is_answered = true;
     while (self->ask_count > 0 && reader_ask_at(self, 0)->is_answered && !self->has_failed) {
         struct ask *ask = reader_ask_at(self, 0);
@@ -293,6 +293,11 @@ static void reader_answered(struct call *call)
         } else {
             ask->is_answered = false;
         }
+    }
+    if (self->wake != NULL && has_waited && self->page_count == 0 && !self->has_failed &&
+        !self->has_missed) {
+        reader_go_on(self); /* nothing has come: waking an event loop would cost more than this */
+        return;
     }
     reader_go_ahead(self); /* the server works while the caller uses this page */
     (void) pthread_cond_signal(&self->waiter.cond);
@@ -540,10 +545,11 @@ static int reader_fill(struct rg_reader *self, uint64_t until_us)
         }
         if (self->has_failed && !reader_forgives(self, until_us)) {
             int error = reader_refused(self, reader_take_failure(self));
-            /* a new leader collects the keys first */
-            return error == ERR_OVERLOADED && (self->selection.size != 0 || self->is_table)
-                       ? ERR_AGAIN
-                       : error;
+            if (error != ERR_OVERLOADED || (self->selection.size == 0 && !self->is_table)) {
+                return error;
+            }
+            reader_go_on(self); /* a new leader collects the keys first; its answer wakes us */
+            return ERR_AGAIN;
         }
         if (client->is_closing) {
             return error_note(ERR_CLOSED, "the client is closed");
@@ -662,136 +668,4 @@ void rg_reader_close(struct rg_reader **reader)
     mem_free(self->stream);
     mem_free(self);
     client_unref(client);
-}
-
-/* --- the last records of a key --- */
-
-static struct rg_bytes bytes_moved(struct rg_bytes part, struct rg_bytes from, const uint8_t *to)
-{
-    size_t at = part.size != 0 ? (size_t) ((const char *) part.data - (const char *) from.data) : 0;
-    return (struct rg_bytes){part.data != NULL ? to + at : NULL, part.size};
-}
-
-/* Returns 0 or ERR_NO_MEMORY. */
-static int record_copy(const struct rg_record *record, struct rg_record **ret_copy)
-{
-    struct rg_record *copy = mem_try_new(sizeof(*copy) + record->raw.size);
-    if (copy == NULL) {
-        return error_note(ERR_NO_MEMORY, "no memory for the record");
-    }
-    uint8_t *raw = memcpy(copy + 1, record->raw.data, record->raw.size);
-    *copy = *record;
-    copy->payload = bytes_moved(record->payload, record->raw, raw);
-    copy->id = bytes_moved(record->id, record->raw, raw);
-    copy->key = bytes_moved(record->key, record->raw, raw);
-    copy->raw.data = raw;
-    *ret_copy = copy;
-    return 0;
-}
-
-int rg_get(struct rg_client *client, const char *stream, struct rg_bytes key,
-           struct rg_record **ret_record)
-{
-    const struct rg_read_options options = {.key = key, .last_per_key = true};
-    struct rg_reader *reader = NULL;
-    struct rg_record record;
-    if (ret_record == NULL || stream == NULL || key.size == 0) {
-        return error_note(ERR_USAGE, "rg_get: an argument is NULL, or the key is empty");
-    }
-    *ret_record = NULL;
-    int result = rg_reader_open_with(client, stream, (struct rg_start){0}, &options, &reader);
-    if (reader == NULL) {
-        return result;
-    }
-    client_lock(client); /* the one answer is there, and no other Read is open */
-    bool has_none = list_is_empty(&reader->pages) && !reader->has_failed;
-    bool is_table = reader->is_table;
-    client_unlock(client);
-    if (!has_none && (result = rg_reader_next(reader, 0, &record)) == 0 &&
-        !(is_table && rg_record_is_null(&record))) {
-        result = record_copy(&record, ret_record);
-    }
-    rg_reader_close(&reader);
-    return result;
-}
-
-void rg_record_free(struct rg_record **record)
-{
-    if (record != NULL) {
-        MEM_FREE(*record);
-    }
-}
-
-/* Add copies of the records up to the stream's present end to `found`, oldest first. */
-static int copy_to_end(struct rg_reader *reader, struct buf *found)
-{
-    uint64_t until_us = client_request_deadline(reader->client, client_now_us());
-    while (!rg_reader_caught_up(reader)) {
-        struct rg_record record;
-        struct rg_record *copy = NULL;
-        uint64_t before = reader->offset;
-        int result = rg_reader_next(reader, HISTORY_LOOK_MS, &record);
-        if (result == 0 && (result = record_copy(&record, &copy)) == 0) {
-            buf_append(found, span_make(&copy, sizeof(struct rg_record *)));
-        } else if (result != ERR_AGAIN) {
-            return result;
-        }
-        if (reader->offset != before) {
-            until_us = client_request_deadline(reader->client, client_now_us());
-        } else if (client_now_us() >= until_us) {
-            return error_note(ERR_TIMEOUT, "the key's records did not come in time");
-        }
-    }
-    return 0;
-}
-
-int rg_history(struct rg_client *client, const char *stream, const uint8_t *stream_id,
-               struct rg_bytes key, uint64_t count, struct rg_records *ret_records)
-{
-    const struct rg_read_options options = {.key = key};
-    const struct rg_start start = {count != 0 ? RG_START_LAST_N : RG_START_FIRST, count};
-    struct rg_reader *reader = NULL;
-    LOCAL_BUF(found);
-    if (ret_records == NULL || stream == NULL || key.size == 0) {
-        return error_note(ERR_USAGE, "the key of a history is empty, or an argument is NULL");
-    }
-    int result = rg_reader_open_pinned(client, stream, stream_id, start, &options, &reader);
-    if (result != 0) {
-        return result;
-    }
-    client_lock(client);
-    result = client_check_takes_appends(client, "the history of a key");
-    client_unlock(client);
-    if (result == 0) {
-        result = copy_to_end(reader, &found);
-    }
-    rg_reader_close(&reader);
-    struct rg_record **copies = (struct rg_record **) (void *) found.data;
-    size_t left = found.size / sizeof(struct rg_record *);
-    struct rg_records records = {MEM_NEW_ARRAY(left + 1, struct rg_record *), 0};
-    while (left-- > 0) { /* there are more than `count` if the key has got records meanwhile */
-        if (count == 0 || records.count < count) {
-            records.items[records.count++] = copies[left];
-        } else {
-            mem_free(copies[left]);
-        }
-    }
-    if (result != 0) {
-        rg_records_free(&records);
-        return result;
-    }
-    *ret_records = records;
-    return 0;
-}
-
-void rg_records_free(struct rg_records *records)
-{
-    if (records == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < records->count; i++) {
-        mem_free(records->items[i]);
-    }
-    mem_free((void *) records->items);
-    *records = (struct rg_records){0};
 }

@@ -5,6 +5,7 @@
 #include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 
@@ -217,11 +218,6 @@ bool publish_is_idle(const struct rg_client *client)
 
 static _Thread_local bool was_duplicate;
 
-void publish_note_duplicate(bool is_duplicate)
-{
-    was_duplicate = is_duplicate;
-}
-
 bool publish_was_duplicate(void)
 {
     return was_duplicate;
@@ -323,7 +319,7 @@ static void pack_complete_mixed(struct pack *pack, int *first_error)
             *first_error = code;
         }
         if (pack->completions[i].done != NULL) {
-            publish_note_duplicate(results[i].code == ERR_DUPLICATE);
+            was_duplicate = results[i].code == ERR_DUPLICATE;
             pack->completions[i].done(pack->completions[i].ud, code, results[i].offset);
         }
     }
@@ -343,6 +339,51 @@ int pack_mixed_result(const struct pack *pack, uint64_t *ret_offset)
     return code;
 }
 
+int pack_result(const struct rg_client *client, struct pack *pack,
+                struct rg_published *ret_published)
+{
+    int result = pack->result;
+    struct rg_published published = pack->published;
+    if (result == 0 && pack->answer.owner != NULL) {
+        result = pack_mixed_result(pack, &published.base_offset);
+        if (result < 0) {
+            pack_note_refusal(pack);
+        }
+    } else if (result < 0) {
+        pack_note_failure(client, pack);
+    }
+    bool has_more = result == ERR_WRONG_OFFSET || result == ERR_DUPLICATE_ID ||
+                    result == ERR_DUPLICATE_MISMATCH || result == ERR_DEDUP_FULL;
+    if (ret_published != NULL && (result == 0 || has_more)) {
+        *ret_published = published;
+    }
+    return result;
+}
+
+uint64_t pack_last_offset(const struct pack *pack)
+{
+    struct rg_record_result *results = mem_new_array(pack->count, sizeof(*results));
+    uint64_t last = 0;
+    pack_results(pack, results);
+    for (uint32_t i = 0; i < pack->count; i++) {
+        last = max_u64(last, results[i].offset);
+    }
+    mem_free(results);
+    return last;
+}
+
+/* Call the pack's on_written, without the lock, and free the pack. */
+static void pack_call_written(struct rg_client *client, struct pack *pack)
+{
+    struct rg_published published = {0};
+    int result = pack_result(client, pack, &published);
+    client_unlock(client);
+    pack->on_written.call(pack->on_written.ud, result, &published,
+                          result == 0 ? pack_last_offset(pack) : 0);
+    client_lock(client);
+    pack_give(client, pack);
+}
+
 /* Call the completions of one pack, without the lock. Returns its first error. */
 static int pack_complete(struct pack *pack)
 {
@@ -359,7 +400,7 @@ static int pack_complete(struct pack *pack)
     } else if (is_mixed) {
         pack_complete_mixed(pack, &first_error);
     } else {
-        publish_note_duplicate(false);
+        was_duplicate = false;
         for (uint32_t i = 0; i < pack->count; i++) {
             const struct completion *completion = &pack->completions[i];
             if (completion->done != NULL) {
@@ -385,6 +426,10 @@ void publish_call_back(struct rg_client *client)
     struct list done;
     list_take_all(&done, &self->done);
     LIST_POP_EACH (struct pack, pack, &done, of_queue) {
+        if (pack->kind == PACK_WAITED) {
+            pack_call_written(client, pack);
+            continue;
+        }
         if (pack->result < 0) {
             pack_note_failure(client, pack); /* for the completions */
         }

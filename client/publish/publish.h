@@ -49,8 +49,12 @@ int pack_submit(struct rg_client *client, struct pack *pack, struct lane *lane,
                 struct span head_extra);
 /* The result of each record of an answered pack. */
 void pack_results(const struct pack *pack, struct rg_record_result *results);
-/* Set what publish_was_duplicate returns on this thread. */
-void publish_note_duplicate(bool is_duplicate);
+/* The highest offset of the records of a pack that is stored. */
+uint64_t pack_last_offset(const struct pack *pack);
+/* The result for the caller that waits; a failure is noted for rg_last_error. `ret_published` may
+ * be NULL. Lock held. */
+int pack_result(const struct rg_client *client, struct pack *pack,
+                struct rg_published *ret_published);
 /* Note for rg_last_error why the first refused record was refused. */
 void pack_note_refusal(const struct pack *pack);
 /* Note for rg_last_error why the whole pack has failed. Lock held. */

@@ -3,7 +3,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/large.h"
 #include "common/wire/pb.h"
@@ -98,28 +97,6 @@ static int pack_fill(struct rg_client *client, struct pack *pack, const struct r
     return 0;
 }
 
-/* The result for the waiting caller. Lock held. */
-static int pack_result(const struct rg_client *client, struct pack *pack,
-                       struct rg_published *ret_published)
-{
-    int result = pack->result;
-    struct rg_published published = pack->published;
-    if (result == 0 && pack->answer.owner != NULL) {
-        result = pack_mixed_result(pack, &published.base_offset);
-        if (result < 0) {
-            pack_note_refusal(pack);
-        }
-    } else if (result < 0) {
-        pack_note_failure(client, pack);
-    }
-    bool has_more = result == ERR_WRONG_OFFSET || result == ERR_DUPLICATE_ID ||
-                    result == ERR_DUPLICATE_MISMATCH || result == ERR_DEDUP_FULL;
-    if (ret_published != NULL && (result == 0 || has_more)) {
-        *ret_published = published;
-    }
-    return result;
-}
-
 /* Like pack_result, for a batch whose records are stored or refused one by one. Lock held. */
 static int pack_each_result(const struct rg_client *client, struct pack *pack,
                             struct rg_record_result *ret_results,
@@ -136,10 +113,18 @@ static int pack_each_result(const struct rg_client *client, struct pack *pack,
     return 0;
 }
 
+/* What becomes of the outcome of a publish. With `later`, no thread waits for it. All pointers may
+ * be NULL. */
+struct results {
+    const struct on_written *later;
+    struct rg_record_result *each; /* the server stores or refuses the records one by one */
+    struct rg_published *published;
+    uint64_t *last_offset;
+};
+
 /* Takes the pack. `filled`: the result of filling it. Lock held. */
 static int send_and_wait(struct rg_client *client, struct span stream, struct pack *pack,
-                         int filled, struct span extra, struct rg_record_result *ret_results,
-                         struct rg_published *ret_published)
+                         int filled, struct span extra, struct results results)
 {
     struct lane *lane = NULL;
     struct waiter waiter;
@@ -155,33 +140,43 @@ static int send_and_wait(struct rg_client *client, struct span stream, struct pa
     if (result < 0) {
         return result;
     }
+    if (results.later != NULL) {
+        pack->on_written = *results.later;
+        client_wake(client);
+        return 0;
+    }
     waiter_init(&waiter);
     pack->waiter = &waiter;
     uint64_t corr = pack->pending.corr;
     lead_send_and_wait(client, &waiter, corr);
     pack->waiter = NULL;
     waiter_release(&waiter);
-    result = ret_results != NULL ? pack_each_result(client, pack, ret_results, ret_published)
-                                 : pack_result(client, pack, ret_published);
+    result = results.each != NULL ? pack_each_result(client, pack, results.each, results.published)
+                                  : pack_result(client, pack, results.published);
+    if (result == 0 && results.last_offset != NULL) {
+        *results.last_offset = pack_last_offset(pack);
+    }
     pack_give(client, pack);
     return result;
 }
 
-/* Lock held. */
-static int publish_and_wait(struct rg_client *client, struct span stream,
+/* Lock not held. */
+static int publish_and_wait(struct rg_client *client, const char *stream,
                             const struct rg_message *messages, size_t count, struct span extra,
-                            struct rg_record_result *ret_results,
-                            struct rg_published *ret_published)
+                            struct results results)
 {
+    client_lock(client);
     struct pack *pack = pack_take(client, PACK_WAITED);
     int filled = pack_fill(client, pack, messages, count);
-    return send_and_wait(client, stream, pack, filled, extra, ret_results, ret_published);
+    int result = send_and_wait(client, span_of(stream), pack, filled, extra, results);
+    client_unlock(client);
+    return result;
 }
 
 static int publish_sync(struct rg_client *client, const char *stream,
                         const struct rg_message *messages, size_t count,
-                        const struct rg_expect *expect, struct rg_record_result *ret_results,
-                        struct rg_published *ret_published, const char *function)
+                        const struct rg_expect *expect, struct results results,
+                        const char *function)
 {
     LOCAL_BUF(extra);
     int result = messages_check(client, stream, messages, count, function);
@@ -192,13 +187,10 @@ static int publish_sync(struct rg_client *client, const char *stream,
         result = expect_encode(&extra, expect);
     }
     if (result == 0) {
-        if (ret_results != NULL) {
+        if (results.each != NULL) {
             pb_append_varint(&extra, PUBLISH__ATOMIC, 0);
         }
-        client_lock(client);
-        result = publish_and_wait(client, span_of(stream), messages, count, buf_span(&extra),
-                                  ret_results, ret_published);
-        client_unlock(client);
+        result = publish_and_wait(client, stream, messages, count, buf_span(&extra), results);
     }
     return result;
 }
@@ -207,8 +199,16 @@ int rg_publish_batch(struct rg_client *client, const char *stream,
                      const struct rg_message *messages, size_t count,
                      const struct rg_expect *expect, struct rg_published *ret_published)
 {
-    return publish_sync(client, stream, messages, count, expect, NULL, ret_published,
-                        "rg_publish_batch");
+    return publish_sync(client, stream, messages, count, expect,
+                        (struct results){.published = ret_published}, "rg_publish_batch");
+}
+
+int publish_batch_begin(struct rg_client *client, const char *stream,
+                        const struct rg_message *messages, size_t count,
+                        const struct rg_expect *expect, struct on_written on_written)
+{
+    return publish_sync(client, stream, messages, count, expect,
+                        (struct results){.later = &on_written}, "rg_publish_batch");
 }
 
 int rg_publish_each(struct rg_client *client, const char *stream, const struct rg_message *messages,
@@ -218,7 +218,8 @@ int rg_publish_each(struct rg_client *client, const char *stream, const struct r
     if (ret_results == NULL) {
         return error_note(ERR_USAGE, "rg_publish_each: ret_results is NULL");
     }
-    return publish_sync(client, stream, messages, count, expect, ret_results, ret_published,
+    return publish_sync(client, stream, messages, count, expect,
+                        (struct results){.each = ret_results, .published = ret_published},
                         "rg_publish_each");
 }
 
@@ -273,43 +274,37 @@ int publish_encoded(struct rg_client *client, const char *stream, struct span ba
     struct pack *pack = pack_take(client, PACK_WAITED);
     pack->is_large = is_large;
     int filled = pack_fill_encoded(client, pack, batch);
-    result =
-        send_and_wait(client, span_of(stream), pack, filled, buf_span(&extra), NULL, ret_published);
+    result = send_and_wait(client, span_of(stream), pack, filled, buf_span(&extra),
+                           (struct results){.published = ret_published});
     client_unlock(client);
     return result;
 }
 
 /* --- keys --- */
 
-static int put_send(struct rg_client *client, const char *stream, const struct rg_message *message,
-                    uint64_t if_offset, uint64_t *ret_offset)
+/* Publish records of one key. `if_offset`: as in rg_put_options. `stream_id` may be NULL. */
+static int key_write(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                     uint64_t if_offset, const struct rg_message *messages, size_t count,
+                     struct results results)
 {
     LOCAL_BUF(extra);
-    struct rg_published published = {0};
     uint64_t began_us = client_now_us();
     int result = 0;
+    VIEW_WRITE(&extra, publish,
+               .stream_id = span_make(stream_id, stream_id != NULL ? STREAM_ID_SIZE : 0));
     if (if_offset != 0) {
         VIEW_WRITE(
             &extra, publish,
             WITH_MESSAGE(expect, expect, WITH(key_offset, if_offset != RG_ABSENT ? if_offset : 0)));
     }
     do {
-        client_lock(client);
-        result = publish_and_wait(client, span_of(stream), message, 1, buf_span(&extra), NULL,
-                                  &published);
-        client_unlock(client);
+        result = publish_and_wait(client, stream, messages, count, buf_span(&extra), results);
     } while (call_outwaits_scan(client, result, began_us));
-    publish_note_duplicate(result == 0 && published.count == 0);
-    if (ret_offset != NULL && result == 0) {
-        *ret_offset = published.base_offset;
-    } else if (ret_offset != NULL && result == ERR_WRONG_OFFSET) {
-        *ret_offset = published.original_offset != 0 ? published.original_offset : RG_ABSENT;
-    }
     return result;
 }
 
-int rg_put(struct rg_client *client, const char *stream, const struct rg_message *message,
-           const struct rg_put_options *options, uint64_t *ret_offset)
+static int put(struct rg_client *client, const char *stream, const struct rg_message *message,
+               const struct rg_put_options *options, struct results results)
 {
     const struct rg_put_options given = options != NULL ? *options : (struct rg_put_options){0};
     const uint64_t ttl_ms = given.ttl_ms != RG_ZERO ? given.ttl_ms : 0;
@@ -322,7 +317,7 @@ int rg_put(struct rg_client *client, const char *stream, const struct rg_message
         return error_note(ERR_USAGE, "the key is empty, or an argument is NULL");
     }
     if (given.ttl_ms == 0) {
-        return put_send(client, stream, message, given.if_offset, ret_offset);
+        return key_write(client, stream, NULL, given.if_offset, message, 1, results);
     }
     if (message->header_count > HEADERS_MAX + 2) {
         return error_note(ERR_TOO_LARGE, "more than 32 headers");
@@ -336,7 +331,26 @@ int rg_put(struct rg_client *client, const char *stream, const struct rg_message
     if (ttl_ms != 0) { /* or an older value would come back when this one expires */
         headers[timed.header_count++] = rg_with_replaces();
     }
-    return put_send(client, stream, &timed, given.if_offset, ret_offset);
+    return key_write(client, stream, NULL, given.if_offset, &timed, 1, results);
+}
+
+int rg_put(struct rg_client *client, const char *stream, const struct rg_message *message,
+           const struct rg_put_options *options, uint64_t *ret_offset)
+{
+    struct rg_published published = {0};
+    int result = put(client, stream, message, options, (struct results){.published = &published});
+    if (ret_offset != NULL && result == 0) {
+        *ret_offset = published.base_offset;
+    } else if (ret_offset != NULL && result == ERR_WRONG_OFFSET) {
+        *ret_offset = published.original_offset != 0 ? published.original_offset : RG_ABSENT;
+    }
+    return result;
+}
+
+int put_begin(struct rg_client *client, const char *stream, const struct rg_message *message,
+              const struct rg_put_options *options, struct on_written on_written)
+{
+    return put(client, stream, message, options, (struct results){.later = &on_written});
 }
 
 int rg_delete(struct rg_client *client, const char *stream, struct rg_bytes key,
@@ -347,36 +361,9 @@ int rg_delete(struct rg_client *client, const char *stream, struct rg_bytes key,
     return rg_put(client, stream, &tombstone, options, ret_offset);
 }
 
-/* `messages` all have their key. Lock not held. */
-static int append_send(struct rg_client *client, const char *stream, struct span conditions,
-                       const struct rg_message *messages, size_t count,
-                       struct rg_appended *ret_appended)
-{
-    struct rg_record_result *results = MEM_NEW_ARRAY(count, struct rg_record_result);
-    struct rg_published published = {0};
-    uint64_t began_us = client_now_us();
-    int result = 0;
-    do {
-        client_lock(client);
-        result = publish_and_wait(client, span_of(stream), messages, count, conditions, results,
-                                  &published);
-        client_unlock(client);
-    } while (call_outwaits_scan(client, result, began_us));
-    if (result == ERR_WRONG_OFFSET) {
-        *ret_appended = (struct rg_appended){.offset = published.original_offset};
-    } else if (result == 0) {
-        *ret_appended = (struct rg_appended){.is_duplicate = published.count == 0};
-        for (size_t i = 0; i < count; i++) {
-            ret_appended->offset = max_u64(ret_appended->offset, results[i].offset);
-        }
-    }
-    mem_free(results);
-    return result;
-}
-
-int rg_append(struct rg_client *client, const char *stream, const uint8_t *stream_id,
-              struct rg_bytes key, uint64_t if_offset, const struct rg_message *messages,
-              size_t count, struct rg_appended *ret_appended)
+static int append(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                  struct rg_bytes key, uint64_t if_offset, const struct rg_message *messages,
+                  size_t count, struct results results)
 {
     int result = messages_check(client, stream, messages, count, "rg_append");
     if (result != 0) {
@@ -400,15 +387,35 @@ int rg_append(struct rg_client *client, const char *stream, const uint8_t *strea
     for (size_t i = 0; i < count; i++) {
         keyed[i].key = key;
     }
-    LOCAL_BUF(conditions);
-    VIEW_WRITE(
-        &conditions, publish,
-        .stream_id = span_make(stream_id, stream_id != NULL ? STREAM_ID_SIZE : 0),
-        WITH_MESSAGE(expect, expect, WITH(key_offset, if_offset != RG_ABSENT ? if_offset : 0)));
-    result = append_send(client, stream, buf_span(&conditions), keyed, count,
-                         ret_appended != NULL ? ret_appended : &(struct rg_appended){0});
+    result = key_write(client, stream, stream_id, if_offset != 0 ? if_offset : RG_ABSENT, keyed,
+                       count, results);
     mem_free(keyed);
     return result;
+}
+
+int rg_append(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+              struct rg_bytes key, uint64_t if_offset, const struct rg_message *messages,
+              size_t count, struct rg_appended *ret_appended)
+{
+    struct rg_published published = {0};
+    uint64_t last_offset = 0;
+    int result = append(client, stream, stream_id, key, if_offset, messages, count,
+                        (struct results){.published = &published, .last_offset = &last_offset});
+    if (ret_appended != NULL && result == 0) {
+        *ret_appended =
+            (struct rg_appended){.offset = last_offset, .is_duplicate = published.count == 0};
+    } else if (ret_appended != NULL && result == ERR_WRONG_OFFSET) {
+        *ret_appended = (struct rg_appended){.offset = published.original_offset};
+    }
+    return result;
+}
+
+int append_begin(struct rg_client *client, const char *stream, const uint8_t *stream_id,
+                 struct rg_bytes key, uint64_t if_offset, const struct rg_message *messages,
+                 size_t count, struct on_written on_written)
+{
+    return append(client, stream, stream_id, key, if_offset, messages, count,
+                  (struct results){.later = &on_written});
 }
 
 /* --- in the background --- */

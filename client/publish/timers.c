@@ -53,41 +53,57 @@ static struct rg_timer timer_of(const struct timer_info_view *info)
     return timer;
 }
 
-/* The answer must have `count` timers, unless that is 0. *ret_ok points into `answer`. */
-static int ask(struct rg_client *client, const struct timers_view *request, size_t count,
-               struct buf *answer, struct timers_ok_view *ret_ok)
+int timers_decode(struct span answer, size_t count, struct rg_timers *ret_timers,
+                  bool *ret_run_on_its_way)
 {
-    struct call call = {.field = RAILGUN__FRAME__BODY_TIMERS};
-    timers_view_write(&call.body, request);
-    int result = admin_ask_timers(client, &call);
-    buf_append(answer, call.ret_body.bytes);
-    call_release(&call);
-    if (result == 0 && (timers_ok_view_check(buf_span(answer), ret_ok) < 0 ||
-                        (count != 0 && ret_ok->timers.count != count))) {
+    struct timers_ok_view ok = {0};
+    if (timers_ok_view_check(answer, &ok) < 0 || (count != 0 && ok.timers.count != count)) {
         return error_note(ERR_PROTOCOL, "the answer cannot be read");
     }
-    return result;
-}
-
-/* Both results may be NULL. */
-static int ask_about_one(struct rg_client *client, const struct timers_view *request,
-                         struct rg_timer *ret_timer, bool *ret_run_on_its_way)
-{
-    LOCAL_BUF(answer);
-    struct timers_ok_view ok = {0};
-    int result = ask(client, request, 1, &answer, &ok);
-    if (result != 0) {
-        return result;
-    }
+    /* The bytes of `next` follow the items. */
+    struct rg_timers list = {
+        .items = mem_new(ok.timers.count * sizeof(struct rg_timer) + ok.next.size + 1)};
     VIEW_EACH (timer_info, info, ok.timers) {
-        if (ret_timer != NULL) {
-            *ret_timer = timer_of(&info);
-        }
+        list.items[list.count++] = timer_of(&info);
         if (ret_run_on_its_way != NULL) {
             *ret_run_on_its_way = info.run_on_its_way;
         }
     }
+    if (ok.next.size != 0) {
+        list.next.data = memcpy(list.items + list.count, ok.next.data, ok.next.size);
+        list.next.size = ok.next.size;
+    }
+    *ret_timers = list;
     return 0;
+}
+
+/* What becomes of the answer. With `later`, nobody waits for it. Otherwise it must have `count`
+ * timers, unless that is 0. All pointers may be NULL. */
+struct results {
+    const struct on_answer *later;
+    size_t count;
+    struct rg_timer *timers; /* an array of `count` */
+    struct rg_timers *list;
+    bool *run_on_its_way;
+};
+
+static int ask(struct rg_client *client, const struct timers_view *request, struct results results)
+{
+    struct call call = {.field = RAILGUN__FRAME__BODY_TIMERS};
+    struct rg_timers list = {0};
+    timers_view_write(&call.body, request);
+    int result = admin_ask_timers(client, &call, results.later);
+    if (result == 0 && results.later == NULL) {
+        result = timers_decode(call.ret_body.bytes, results.count,
+                               results.list != NULL ? results.list : &list, results.run_on_its_way);
+    }
+    call_release(&call);
+    while (results.timers != NULL && list.count != 0) {
+        list.count--;
+        results.timers[list.count] = list.items[list.count];
+    }
+    rg_timers_free(&list);
+    return result;
 }
 
 static int encode(struct rg_client *client, struct rg_message message, const struct rg_when *when,
@@ -116,12 +132,11 @@ static int encode(struct rg_client *client, struct rg_message message, const str
     return result;
 }
 
-/* Set the first timers in one request, and tell their number. `ret_timers` may be NULL. */
+/* Set the first timers in one request, and tell their number. */
 static int set_some(struct rg_client *client, const char *stream, const struct rg_message *messages,
-                    const struct rg_when *whens, size_t *count, struct rg_timer *ret_timers)
+                    const struct rg_when *whens, size_t *count, struct results results)
 {
     LOCAL_BUF(batch);
-    LOCAL_BUF(answer);
     size_t taken = 0;
     for (; taken < *count && taken < REQUEST_TIMERS; taken++) {
         size_t size = batch.size;
@@ -134,35 +149,45 @@ static int set_some(struct rg_client *client, const char *stream, const struct r
             break;
         }
     }
+    if (results.later != NULL && taken != *count) {
+        return error_note(ERR_AGAIN, "the timers need several requests");
+    }
     const struct timers_view request = {
         .stream = span_of(stream), WITH(op, OP(SET)), .batch = buf_span(&batch)};
-    struct timers_ok_view ok = {0};
-    int result = ask(client, &request, taken, &answer, &ok);
-    if (result != 0) {
-        return result;
-    }
-    VIEW_EACH (timer_info, info, ok.timers) {
-        if (ret_timers != NULL) {
-            *ret_timers++ = timer_of(&info);
-        }
-    }
-    *count = taken;
-    return 0;
+    *count = results.count = taken;
+    return ask(client, &request, results);
 }
 
-int rg_schedule_all(struct rg_client *client, const char *stream, const struct rg_message *messages,
-                    const struct rg_when *whens, size_t count, struct rg_timer *ret_timers)
+static int schedule_check(struct rg_client *client, const char *stream,
+                          const struct rg_message *messages, const struct rg_when *whens,
+                          size_t count)
 {
     bool are_given = stream != NULL && (count == 0 || (messages != NULL && whens != NULL));
     for (size_t i = 0; are_given && i < count; i++) {
         are_given = !message_has_null(&messages[i]);
     }
-    int result = admin_check(client, "rg_schedule", are_given);
+    return admin_check(client, "rg_schedule", are_given);
+}
+
+int schedule_begin(struct rg_client *client, const char *stream, const struct rg_message *messages,
+                   const struct rg_when *whens, size_t count, struct on_answer on_answer)
+{
+    int result = schedule_check(client, stream, messages, whens, count);
+    return result != 0 ? result
+                       : set_some(client, stream, messages, whens, &count,
+                                  (struct results){.later = &on_answer});
+}
+
+int rg_schedule_all(struct rg_client *client, const char *stream, const struct rg_message *messages,
+                    const struct rg_when *whens, size_t count, struct rg_timer *ret_timers)
+{
+    int result = schedule_check(client, stream, messages, whens, count);
     size_t done = 0;
     while (result == 0 && done < count) {
         size_t some = count - done;
-        result = set_some(client, stream, messages + done, whens + done, &some,
-                          ret_timers != NULL ? ret_timers + done : NULL);
+        result =
+            set_some(client, stream, messages + done, whens + done, &some,
+                     (struct results){.timers = ret_timers != NULL ? ret_timers + done : NULL});
         done += result == 0 ? some : 0;
     }
     if (result != 0 && done != 0) {
@@ -181,8 +206,8 @@ int rg_schedule(struct rg_client *client, const char *stream, const struct rg_me
     return rg_schedule_all(client, stream, message, when, 1, ret_timer);
 }
 
-int rg_timer_cancel(struct rg_client *client, const char *stream, const char *name,
-                    bool *ret_run_on_its_way)
+static int cancel(struct rg_client *client, const char *stream, const char *name,
+                  struct results results)
 {
     uint8_t id[ID_BYTES];
     int result = admin_check(client, "rg_timer_cancel", stream != NULL && name != NULL);
@@ -194,7 +219,20 @@ int rg_timer_cancel(struct rg_client *client, const char *stream, const char *na
                                         WITH(op, OP(CANCEL)),
                                         .name = span_of(name),
                                         .id = span_make(id, sizeof(id))};
-    return ask_about_one(client, &request, NULL, ret_run_on_its_way);
+    return ask(client, &request, results);
+}
+
+int rg_timer_cancel(struct rg_client *client, const char *stream, const char *name,
+                    bool *ret_run_on_its_way)
+{
+    return cancel(client, stream, name,
+                  (struct results){.count = 1, .run_on_its_way = ret_run_on_its_way});
+}
+
+int timer_cancel_begin(struct rg_client *client, const char *stream, const char *name,
+                       struct on_answer on_answer)
+{
+    return cancel(client, stream, name, (struct results){.later = &on_answer});
 }
 
 struct revoked {
@@ -252,8 +290,8 @@ int rg_timer_revoke(struct rg_client *client, const char *stream, const char *na
     return 0;
 }
 
-int rg_timer_get(struct rg_client *client, const char *stream, const char *name,
-                 struct rg_timer *ret_timer)
+static int get(struct rg_client *client, const char *stream, const char *name,
+               struct results results)
 {
     int result = admin_check(client, "rg_timer_get", stream != NULL && name != NULL);
     if (result != 0) {
@@ -261,7 +299,19 @@ int rg_timer_get(struct rg_client *client, const char *stream, const char *name,
     }
     const struct timers_view request = {
         .stream = span_of(stream), WITH(op, OP(GET)), .name = span_of(name)};
-    return ask_about_one(client, &request, ret_timer, NULL);
+    return ask(client, &request, results);
+}
+
+int rg_timer_get(struct rg_client *client, const char *stream, const char *name,
+                 struct rg_timer *ret_timer)
+{
+    return get(client, stream, name, (struct results){.count = 1, .timers = ret_timer});
+}
+
+int timer_get_begin(struct rg_client *client, const char *stream, const char *name,
+                    struct on_answer on_answer)
+{
+    return get(client, stream, name, (struct results){.later = &on_answer});
 }
 
 void rg_timer_free(struct rg_timer *timer)
@@ -277,8 +327,6 @@ void rg_timer_free(struct rg_timer *timer)
 int rg_timer_list(struct rg_client *client, const char *stream, struct rg_bytes after,
                   uint32_t limit, struct rg_timers *ret_timers)
 {
-    LOCAL_BUF(answer);
-    struct timers_ok_view ok = {0};
     int result = admin_check(client, "rg_timer_list",
                              stream != NULL && ret_timers != NULL && !bytes_are_null(&after));
     if (result != 0) {
@@ -288,22 +336,7 @@ int rg_timer_list(struct rg_client *client, const char *stream, struct rg_bytes 
                                         WITH(op, OP(LIST)),
                                         .after = span_make(after.data, after.size),
                                         .limit = limit};
-    result = ask(client, &request, 0, &answer, &ok);
-    if (result != 0) {
-        return result;
-    }
-    /* The bytes of `next` follow the items. */
-    struct rg_timers list = {
-        .items = mem_new(ok.timers.count * sizeof(struct rg_timer) + ok.next.size + 1)};
-    VIEW_EACH (timer_info, info, ok.timers) {
-        list.items[list.count++] = timer_of(&info);
-    }
-    if (ok.next.size != 0) {
-        list.next.data = memcpy(list.items + list.count, ok.next.data, ok.next.size);
-        list.next.size = ok.next.size;
-    }
-    *ret_timers = list;
-    return 0;
+    return ask(client, &request, (struct results){.list = ret_timers});
 }
 
 void rg_timers_free(struct rg_timers *timers)

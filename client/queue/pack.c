@@ -344,6 +344,10 @@ void pack_finish(struct rg_client *client, struct pack *pack, int result)
         /* cannot fail: the pack is in the table */
         (void) hash64_remove(client->pending, pack->pending.corr);
     }
+    if (pack->kind == PACK_WAITED && pack->waiter == NULL) {
+        list_push_back(&self->done, &pack->of_queue);
+        return;
+    }
     if (pack->kind == PACK_WAITED) {
         pack->waiter->is_done = true;
         (void) pthread_cond_signal(&pack->waiter->cond);

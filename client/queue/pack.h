@@ -9,6 +9,7 @@
 #define CLIENT_QUEUE_PACK_H
 
 #include "client/base/client.h"
+#include "client/base/event_loop.h"
 #include "client/base/stream_pin.h"
 
 enum pack_state {
@@ -22,7 +23,7 @@ enum pack_state {
 enum pack_kind {
     PACK_RECORDS, /* the records come from many calls of rg_publish_async */
     PACK_BATCH,   /* the records come from one call of rg_publish_batch_async */
-    PACK_WAITED,  /* rg_publish or rg_publish_batch waits for the result */
+    PACK_WAITED,  /* a thread, or a task with `on_written`, waits for the result */
 };
 
 struct completion {
@@ -65,6 +66,7 @@ struct pack {
     rg_batch_published_fn *batch_done;
     void *ud;
     struct waiter *waiter;
+    struct on_written on_written; /* of PACK_WAITED without a waiter */
     /* the result */
     int result;
     struct rg_published published;

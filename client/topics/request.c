@@ -11,6 +11,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/reply_failure.h"
 
+#include "client/base/event_loop.h"
 #include "client/base/to_wire.h"
 #include "client/conn/conn.h"
 #include "client/conn/outbox.h"
@@ -250,6 +251,12 @@ int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *pay
 {
     const struct rg_es_message message = {.payload = {payload, size}};
     return reply_queue(client, reply_to, &message, "rg_reply");
+}
+
+int reply_queue_message(struct rg_client *client, struct rg_bytes reply_to,
+                        const struct rg_es_message *message)
+{
+    return reply_queue(client, reply_to, message, "rg_reply");
 }
 
 int rg_reply_failure(struct rg_client *client, struct rg_bytes reply_to, const char *text)

@@ -1,18 +1,26 @@
-/* keys: the slow calls that read, write and remove the records of a key. */
+/* keys: the calls that read, write and remove the records of a key. */
 #include "sdk/python/native/native.h"
 
 #include "client/admin/erase.h"
-#include "client/base/event_loop.h"
+#include "client/consume/key_read.h"
 
-/* The result of a write with a condition on a key. With RG_ERR_WRONG_OFFSET, `offset` is that of
- * the key's newest record. */
-static PyObject *written(int result, uint64_t offset, bool is_duplicate)
+/* --- reading --- */
+
+static PyObject *record_of_page(const struct key_page *page, const struct rg_record *record)
 {
-    if (result == RG_ERR_WRONG_OFFSET) {
-        return fail_by("key_conflict_of", result, rg_last_error(NULL),
-                       offset != RG_ABSENT ? offset : 0);
+    return record_new(record, (struct rg_place){page->partition, record->offset}, NULL);
+}
+
+static PyObject *value_of(struct span answer)
+{
+    struct key_page page;
+    struct rg_record record = {0};
+    int result = key_page_open(answer, &page);
+    result = result == 0 ? key_page_value(&page, &record) : result;
+    if (result != 0) {
+        return fail(result);
     }
-    return result < 0 ? fail(result) : offset_to(offset, is_duplicate);
+    return record.offset != 0 ? record_of_page(&page, &record) : Py_NewRef(Py_None);
 }
 
 static PyObject *get(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -21,38 +29,71 @@ static PyObject *get(PyObject *Py_UNUSED(module), PyObject *arguments)
     const char *stream = NULL;
     PyObject *given = NULL;
     struct rg_bytes key;
-    struct rg_record *record = NULL;
+    struct receipt *receipt = NULL;
     if (!PyArg_ParseTuple(arguments, "O!sO", link_type, &link, &stream, &given) ||
-        !key_from(given, &key) || !link_enter(link)) {
+        !key_from(given, &key) || (receipt = receipt_of_call(link, "", value_of)) == NULL) {
         return NULL;
     }
-    int result = rg_get(link->client, stream, key, &record);
-    if (record == NULL) {
-        link_leave();
-        return result < 0 ? fail(result) : Py_NewRef(Py_None);
+    return receipt_started(receipt,
+                           get_begin(link->client, stream, key, receipt_on_answer(receipt)));
+}
+
+/* Returns the records, oldest first; or None if they do not fit into one page. */
+static PyObject *history_of(struct span answer)
+{
+    struct key_page page;
+    int result = key_page_open(answer, &page);
+    if (result != 0 || !page.is_complete) {
+        return result != 0 ? fail(result) : Py_NewRef(Py_None);
     }
-    struct rg_place place = rg_place_of(link->client, stream, record->offset);
-    link_leave();
-    PyObject *copy = record_new(record, place, NULL);
-    rg_record_free(&record);
-    return copy;
+    PyObject *list = PyList_New(0);
+    while (list != NULL && page.walk.left != 0) {
+        struct rg_record record;
+        result = key_page_next(&page, &record);
+        items_add(&list, result == 0 ? record_of_page(&page, &record) : fail(result));
+    }
+    return list;
+}
+
+struct history_query {
+    struct link *link;
+    const char *stream;
+    struct rg_bytes key;
+    unsigned long long count;
+    const uint8_t *stream_id;
+};
+
+static bool history_query_from(PyObject *arguments, struct history_query *ret)
+{
+    PyObject *key = NULL;
+    return PyArg_ParseTuple(arguments, "O!sOKO&", link_type, &ret->link, &ret->stream, &key,
+                            &ret->count, stream_id_from, &ret->stream_id) &&
+           key_from(key, &ret->key);
+}
+
+static PyObject *short_history(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct history_query query = {0};
+    struct receipt *receipt = NULL;
+    if (!history_query_from(arguments, &query) ||
+        (receipt = receipt_of_call(query.link, "", history_of)) == NULL) {
+        return NULL;
+    }
+    return receipt_started(receipt,
+                           history_begin(query.link->client, query.stream, query.stream_id,
+                                         query.key, query.count, receipt_on_answer(receipt)));
 }
 
 static PyObject *history(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
-    struct link *link = NULL;
-    const char *stream = NULL;
-    PyObject *given = NULL;
-    struct rg_bytes key;
-    unsigned long long count = 0;
+    struct history_query query = {0};
     struct rg_records records = {0};
-    const uint8_t *stream_id = NULL;
-    if (!PyArg_ParseTuple(arguments, "O!sOKO&", link_type, &link, &stream, &given, &count,
-                          stream_id_from, &stream_id) ||
-        !key_from(given, &key) || !link_enter(link)) {
+    if (!history_query_from(arguments, &query) || !link_enter(query.link)) {
         return NULL;
     }
-    int result = rg_history(link->client, stream, stream_id, key, count, &records);
+    struct rg_client *client = query.link->client;
+    int result =
+        rg_history(client, query.stream, query.stream_id, query.key, query.count, &records);
     if (result < 0) {
         link_leave();
         return fail(result);
@@ -60,7 +101,7 @@ static PyObject *history(PyObject *Py_UNUSED(module), PyObject *arguments)
     /* after link_leave, another thread may close the client */
     struct rg_place *places = mem_new_array(records.count + 1, sizeof(*places));
     for (size_t i = 0; i < records.count; i++) {
-        places[i] = rg_place_of(link->client, stream, records.items[i]->offset);
+        places[i] = rg_place_of(client, query.stream, records.items[i]->offset);
     }
     link_leave();
     PyObject *list = PyList_New(0);
@@ -72,6 +113,23 @@ static PyObject *history(PyObject *Py_UNUSED(module), PyObject *arguments)
     return list;
 }
 
+/* --- writing --- */
+
+/* End a write with a condition on a key. A conflict tells the offset of the key's newest record. */
+static void key_written(struct outcome *self, int result, const struct rg_published *published,
+                        uint64_t position)
+{
+    self->conflict_of = "key_conflict_of";
+    self->failed_at = result == RG_ERR_WRONG_OFFSET ? published->original_offset : 0;
+    outcome_end_stored(self, result, position, published->count == 0, rg_last_error(NULL));
+}
+
+static void on_put(void *ud, int result, const struct rg_published *published,
+                   uint64_t Py_UNUSED(last_offset))
+{
+    key_written(ud, result, published, published->base_offset);
+}
+
 static PyObject *put(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     static const struct field fields[] = {
@@ -81,21 +139,27 @@ static PyObject *put(PyObject *Py_UNUSED(module), PyObject *arguments)
     const char *stream = NULL;
     struct keep keep = {0};
     PyObject *records, *given;
-    PyObject *answer = NULL;
+    struct receipt *receipt = NULL;
+    PyObject *started = NULL;
     const struct rg_message *message = NULL;
     size_t count = 0;
-    uint64_t offset = 0;
     if (PyArg_ParseTuple(arguments, "O!sOO!", link_type, &link, &stream, &records, &PyDict_Type,
                          &given) &&
         fields_from(given, fields, &options) &&
-        (message = messages_from(&keep, records, &count)) != NULL && link_enter(link)) {
-        int result = rg_put(link->client, stream, count == 1 ? message : NULL, &options, &offset);
-        offset = result == 0 ? rg_place_of(link->client, stream, offset).offset : offset;
-        link_leave();
-        answer = written(result, offset, publish_was_duplicate());
+        (message = messages_from(&keep, records, &count)) != NULL &&
+        (receipt = receipt_of_call(link, stream, NULL)) != NULL) {
+        started = receipt_started(
+            receipt, put_begin(link->client, stream, count == 1 ? message : NULL, &options,
+                               (struct on_written){on_put, receipt->outcome}));
     }
     keep_release(&keep);
-    return answer;
+    return started;
+}
+
+static void on_appended(void *ud, int result, const struct rg_published *published,
+                        uint64_t last_offset)
+{
+    key_written(ud, result, published, last_offset);
 }
 
 static PyObject *append(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -104,65 +168,67 @@ static PyObject *append(PyObject *Py_UNUSED(module), PyObject *arguments)
     const char *stream = NULL;
     struct keep keep = {0};
     PyObject *given, *records;
-    PyObject *answer = NULL;
+    struct receipt *receipt = NULL;
+    PyObject *started = NULL;
     struct rg_bytes key;
     unsigned long long if_offset = 0;
     const struct rg_message *messages = NULL;
     size_t count = 0;
-    struct rg_appended appended = {0};
     const uint8_t *stream_id = NULL;
     if (PyArg_ParseTuple(arguments, "O!sOOKO&", link_type, &link, &stream, &given, &records,
                          &if_offset, stream_id_from, &stream_id) &&
         key_from(given, &key) && (messages = messages_from(&keep, records, &count)) != NULL &&
-        link_enter(link)) {
-        int result =
-            rg_append(link->client, stream, stream_id, key, if_offset, messages, count, &appended);
+        (receipt = receipt_of_call(link, stream, NULL)) != NULL) {
+        int result = append_begin(link->client, stream, stream_id, key, if_offset, messages, count,
+                                  (struct on_written){on_appended, receipt->outcome});
         name_large_record(link->client, result, messages, count);
-        uint64_t offset = rg_place_of(link->client, stream, appended.offset).offset;
-        link_leave();
-        answer = written(result, offset, appended.is_duplicate);
+        started = receipt_started(receipt, result);
     }
     keep_release(&keep);
-    return answer;
+    return started;
 }
 
-static const struct field removal_fields[] = {FIELD(rg_remove, first),  FIELD(rg_remove, last),
-                                              FIELD(rg_remove, filter), FIELD(rg_remove, before),
-                                              FIELD(rg_remove, keep),   {0}};
+/* --- removing --- */
+
+struct removal {
+    struct link *link;
+    const char *stream;
+    struct rg_remove what;
+    int hurries; /* only an erasure has this argument */
+};
+
+static bool removal_from(PyObject *arguments, struct removal *ret)
+{
+    static const struct field fields[] = {FIELD(rg_remove, first),  FIELD(rg_remove, last),
+                                          FIELD(rg_remove, filter), FIELD(rg_remove, before),
+                                          FIELD(rg_remove, keep),   {0}};
+    PyObject *key, *given;
+    return PyArg_ParseTuple(arguments, "O!sOO!|p", link_type, &ret->link, &ret->stream, &key,
+                            &PyDict_Type, &given, &ret->hurries) &&
+           key_from(key, &ret->what.key) && fields_from(given, fields, &ret->what);
+}
 
 static PyObject *remove_records(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
-    struct rg_remove what = {0};
-    struct link *link = NULL;
-    const char *stream = NULL;
-    PyObject *key, *given;
+    struct removal removal = {0};
     uint64_t removed = 0;
-    if (!PyArg_ParseTuple(arguments, "O!sOO!", link_type, &link, &stream, &key, &PyDict_Type,
-                          &given) ||
-        !key_from(key, &what.key) || !fields_from(given, removal_fields, &what) ||
-        !link_enter(link)) {
+    if (!removal_from(arguments, &removal) || !link_enter(removal.link)) {
         return NULL;
     }
-    int result = rg_stream_remove(link->client, stream, &what, &removed);
+    int result = rg_stream_remove(removal.link->client, removal.stream, &removal.what, &removed);
     link_leave();
     return result < 0 ? fail(result) : PyLong_FromUnsignedLongLong(removed);
 }
 
 static PyObject *erase(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
-    struct rg_remove what = {0};
-    struct link *link = NULL;
-    const char *stream = NULL;
-    PyObject *key, *given;
-    int hurries = 0;
+    struct removal removal = {0};
     struct erase_outcome outcome;
-    if (!PyArg_ParseTuple(arguments, "O!sOO!p", link_type, &link, &stream, &key, &PyDict_Type,
-                          &given, &hurries) ||
-        !key_from(key, &what.key) || !fields_from(given, removal_fields, &what) ||
-        !link_enter(link)) {
+    if (!removal_from(arguments, &removal) || !link_enter(removal.link)) {
         return NULL;
     }
-    int result = erase_send(link->client, stream, &what, hurries != 0, &outcome);
+    int result = erase_send(removal.link->client, removal.stream, &removal.what,
+                            removal.hurries != 0, &outcome);
     link_leave();
     return result < 0 ? fail(result)
                       : Py_BuildValue("KK", (unsigned long long) outcome.removed,
@@ -185,6 +251,7 @@ static PyObject *is_erased(PyObject *Py_UNUSED(module), PyObject *arguments)
 
 PyMethodDef key_functions[] = {
     {"get", get, METH_VARARGS, NULL},
+    {"short_history", short_history, METH_VARARGS, NULL},
     {"history", history, METH_VARARGS, NULL},
     {"put", put, METH_VARARGS, NULL},
     {"append", append, METH_VARARGS, NULL},

@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "client/base/client.h"
-#include "client/base/event_loop.h"
 
 enum {
     SIGNALS_US = 50 * 1000, /* how often a waiting thread looks for Ctrl-C */
@@ -53,11 +52,16 @@ void hub_note_failure(struct hub *self, int result)
     }
 }
 
+static pthread_cond_t *cond_of(struct hub *hub, const struct flag *flag)
+{
+    return &hub->flags_raised[(uintptr_t) flag % FLAG_CONDS];
+}
+
 void flag_raise(struct hub *hub, struct flag *flag)
 {
     flag->is_raised = true;
     if (flag->sleepers != 0) {
-        (void) pthread_cond_broadcast(&hub->changed);
+        (void) pthread_cond_broadcast(cond_of(hub, flag));
     }
     if (flag->is_watched) {
         flag->is_watched = false;
@@ -83,7 +87,7 @@ PyObject *flag_wait(const struct link *link, struct flag *flag, PyObject *second
         PyThreadState *thread = PyEval_SaveThread();
         hub_lock(hub);
         flag->sleepers++;
-        while (!flag->is_raised && cond_wait_until(&hub->changed, &hub->lock,
+        while (!flag->is_raised && cond_wait_until(cond_of(hub, flag), &hub->lock,
                                                    pause_us < until_us ? pause_us : until_us)) {
         }
         flag->sleepers--;
@@ -168,6 +172,9 @@ static PyObject *link_connect(PyObject *Py_UNUSED(module), PyObject *arguments)
     struct hub *hub = self->hub = MEM_NEW(struct hub);
     (void) pthread_mutex_init(&hub->lock, NULL); /* cannot fail */
     cond_init(&hub->changed);
+    for (size_t i = 0; i < FLAG_CONDS; i++) {
+        cond_init(&hub->flags_raised[i]);
+    }
     list_init(&hub->failed);
     list_init(&self->sources);
     self->process = forks;

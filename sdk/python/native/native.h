@@ -3,6 +3,7 @@
  *
  * A *fast* function holds the GIL and never blocks. A *slow* one releases the GIL between
  * link_enter and link_leave, and cannot be interrupted, so Python may run it in another thread.
+ * A fast function that asks the server returns a receipt. Programs make such calls for each record.
  * Callbacks of librailgun never take the GIL: they store their result and raise a flag.
  * Nobody calls librailgun with the lock of a hub held. */
 #ifndef SDK_PYTHON_NATIVE_NATIVE_H
@@ -22,12 +23,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/base/name.h"
 
+#include "client/base/event_loop.h"
 #include "client/railgun.h"
 
-enum { STREAM_ID_BYTES = sizeof(((struct rg_stream_info *) 0)->stream_id) };
+enum { STREAM_ID_BYTES = sizeof(((struct rg_stream_info *) 0)->stream_id), FLAG_CONDS = 61 };
 
 /* Something that threads and tasks wait for. Guarded by the hub's lock. */
 struct flag {
@@ -46,11 +50,13 @@ struct losses {
 /* The state of a client that threads without the GIL use. */
 struct hub {
     pthread_mutex_t lock;
-    pthread_cond_t changed;
+    pthread_cond_t changed; /* a count of open calls has fallen to 0 */
+    /* A flag that is raised wakes only the threads that share its condition variable. */
+    pthread_cond_t flags_raised[FLAG_CONDS];
     int event_fd; /* readable while `raised` has entries */
     const struct flag **raised;
     size_t raised_count, raised_capacity;
-    size_t busy;        /* slow calls, and sources that are being closed */
+    size_t busy;        /* open calls, and sources that are being closed */
     uint64_t pending;   /* records and commits without a result */
     struct list failed; /* struct outcome: not seen yet, but the program has their receipts */
     struct losses losses;
@@ -193,6 +199,66 @@ struct field {
 bool fields_from(PyObject *dict, const struct field *fields, void *ret_struct);
 PyObject *fields_to(const struct field *fields, const void *data);
 
+/* --- receipt.c --- */
+
+/* Makes the result of a call from the server's answer. */
+typedef PyObject *decode_fn(struct span answer);
+
+/* Shared by a receipt and a callback; the later one frees it. Guarded by the hub's lock. */
+struct outcome {
+    struct hub *hub;
+    struct flag flag; /* it has its result */
+    struct list of_failed;
+    bool is_seen; /* a failure need not be reported otherwise */
+    bool is_dropped;
+    bool is_duplicate;
+    bool is_call;            /* it counts in hub->busy */
+    size_t *calls;           /* it also counts here; may be NULL */
+    const char *conflict_of; /* for fail_by after WRONG_OFFSET; may be NULL */
+    decode_fn *decode;       /* NULL: the result is the offset */
+    int code;
+    struct rg_client *client; /* only for its callback */
+    uint64_t offset, request;
+    uint64_t failed_at; /* the offset that an error tells */
+    uint32_t partition;
+    char stream[NAME_SIZE_MAX + 1]; /* of a publish */
+    char *cause;
+    struct reply *replies;
+    struct buf answer;
+};
+
+/* A copy of a reply, followed by its bytes. */
+struct reply {
+    struct reply *older;
+    struct rg_es_delivery delivery;
+};
+
+struct receipt {
+    PyObject ob_base;
+    struct link *link;
+    struct outcome *outcome;
+    struct record *syncing; /* the message of an ack_sync, until the result is known */
+};
+
+/* On success, the client is open, and the caller must call receipt_started. */
+struct receipt *receipt_new(struct link *link, const char *stream);
+/* The same for a call whose failure only its caller learns of. Closing the client waits for it. */
+struct receipt *receipt_of_call(struct link *link, const char *stream, decode_fn *decode);
+/* `result`: of beginning the work. Returns the receipt; None after RG_ERR_AGAIN; or NULL. */
+PyObject *receipt_started(struct receipt *self, int result);
+/* Returns whether it has its result. */
+bool receipt_set_seen(struct receipt *self);
+/* The callback that ends the receipt with the server's answer. */
+struct on_answer receipt_on_answer(const struct receipt *self);
+void outcome_end(struct outcome *self, int code, uint64_t offset, const char *cause);
+/* End the outcome of a publish. `position` is what librailgun calls its offset. */
+void outcome_end_stored(struct outcome *self, int code, uint64_t position, bool is_duplicate,
+                        const char *cause);
+/* Count the failures in hub->failed as losses. Lock held. */
+void outcomes_to_losses(struct hub *hub);
+/* Tell a program that never flushes about its failures. */
+bool losses_log(struct link *link);
+
 /* --- offset.c, record.c, source.c and publish.c --- */
 
 PyObject *offset_to(uint64_t offset, bool is_duplicate);
@@ -221,7 +287,5 @@ void sources_free(struct link *link);
  * rg_last_error, as the server does. `result` is that of the publish. */
 void name_large_record(struct rg_client *client, int result, const struct rg_message *messages,
                        size_t count);
-/* Count the failures in hub->failed as losses. Lock held. */
-void outcomes_to_losses(struct hub *hub);
 
 #endif

@@ -1,89 +1,12 @@
-/* publish: starts publishes, commits, requests and replies, and owns their receipts. A function
- * returns None if there is no room yet. Must never forget a failure that nobody has seen. */
+/* publish: starts publishes, commits, requests and replies. A function returns None if there is no
+ * room yet. */
 #include "sdk/python/native/native.h"
 
 #include "client/base/client.h"
-#include "client/base/event_loop.h"
 #include "client/publish/publish.h"
 #include "common/base/causes.h"
 
-enum { LOG_PAUSE_US = 10 * 1000 * 1000 };
-
-/* A copy of a reply, followed by its bytes. */
-struct reply {
-    struct reply *older;
-    struct rg_es_delivery delivery;
-};
-
-/* Shared by a receipt and a callback; the later one frees it. Guarded by the hub's lock. */
-struct outcome {
-    struct hub *hub;
-    struct flag flag; /* it has its result */
-    struct list of_failed;
-    bool is_seen; /* a failure need not be reported otherwise */
-    bool is_dropped;
-    bool is_commit, is_duplicate;
-    int code;
-    struct rg_client *client; /* only for its callback */
-    uint64_t offset, request;
-    uint32_t partition;
-    char stream[NAME_SIZE_MAX + 1]; /* of a publish */
-    char *cause;
-    struct reply *replies;
-};
-
-struct receipt {
-    PyObject ob_base;
-    struct link *link;
-    struct outcome *outcome;
-};
-
-/* --- outcomes --- */
-
-static void outcome_free(struct outcome *self)
-{
-    if (self->code < 0 && !self->is_seen) {
-        hub_add_loss(self->hub, self->code, self->cause);
-    }
-    while (self->replies != NULL) {
-        struct reply *reply = self->replies;
-        self->replies = reply->older;
-        mem_free(reply);
-    }
-    list_remove(&self->of_failed);
-    mem_free(self->cause);
-    mem_free(self);
-}
-
-void outcomes_to_losses(struct hub *hub)
-{
-    struct list *node = NULL;
-    while ((node = list_pop_front(&hub->failed)) != NULL) {
-        struct outcome *outcome = LIST_ENTRY(node, struct outcome, of_failed);
-        if (!outcome->is_seen) {
-            hub_add_loss(hub, outcome->code, outcome->cause);
-        }
-        outcome->is_seen = true;
-    }
-}
-
-static void outcome_end(struct outcome *self, int code, uint64_t offset, const char *cause)
-{
-    struct hub *hub = self->hub;
-    hub_lock(hub);
-    self->code = code;
-    self->offset = offset;
-    hub->pending -= !self->is_seen;
-    if (code < 0) {
-        self->cause = mem_strdup(cause);
-        list_push_back(&hub->failed, &self->of_failed);
-    }
-    flag_raise(hub, &self->flag);
-    if (self->is_dropped) {
-        outcome_free(self);
-    }
-    hub_unlock(hub);
-}
+/* --- callbacks --- */
 
 static void publish_end(struct outcome *self, int result, uint64_t offset, bool is_duplicate)
 {
@@ -92,10 +15,7 @@ static void publish_end(struct outcome *self, int result, uint64_t offset, bool 
     if (result < 0) {
         (void) snprintf(cause, sizeof(cause), "stream '%s': %s", self->stream, rg_last_error(NULL));
     }
-    struct rg_place place = rg_place_of(self->client, self->stream, offset);
-    self->partition = place.partition; /* nobody reads these two before the flag is raised */
-    self->is_duplicate = is_duplicate;
-    outcome_end(self, result, place.offset, cause);
+    outcome_end_stored(self, result, offset, is_duplicate, cause);
 }
 
 static void on_published(void *ud, int result, uint64_t offset)
@@ -107,6 +27,15 @@ static void on_batch_published(void *ud, int result, const struct rg_published *
 {
     publish_end(ud, result, result == 0 ? published->base_offset : 0,
                 result == 0 && published->count == 0);
+}
+
+static void on_expected(void *ud, int result, const struct rg_published *published,
+                        uint64_t Py_UNUSED(last_offset))
+{
+    struct outcome *self = ud;
+    self->failed_at = published->next_offset;
+    outcome_end_stored(self, result, published->base_offset, published->count == 0,
+                       rg_last_error(NULL));
 }
 
 static void on_committed(void *ud, int result)
@@ -136,156 +65,6 @@ static void on_reply(void *ud, int result, bool more, const struct rg_es_deliver
                     has_text ? rg_last_error(NULL) : rg_error_text(result));
     }
 }
-
-/* --- the type Receipt --- */
-
-/* Tell a program that never flushes about its failures. */
-static bool losses_log(struct link *link)
-{
-    if (!link->hub->has_losses || client_now_us() < link->logged_us + LOG_PAUSE_US) {
-        return true;
-    }
-    link->logged_us = client_now_us();
-    hub_lock(link->hub);
-    struct losses losses = link->hub->losses;
-    hub_unlock(link->hub);
-    PyObject *result = log_loss(losses.code, losses.cause);
-    Py_XDECREF(result);
-    return result != NULL;
-}
-
-/* On success, the client is open, and the caller must call receipt_started. */
-static struct receipt *receipt_new(struct link *link, const char *stream)
-{
-    struct receipt *self = link_is_ours(link) && losses_log(link) && link_is_open(link)
-                               ? (struct receipt *) object_new(receipt_type)
-                               : NULL;
-    if (self != NULL) {
-        self->link = (struct link *) Py_NewRef((PyObject *) link);
-        self->outcome = MEM_NEW(struct outcome);
-        self->outcome->hub = link->hub;
-        self->outcome->client = link->client;
-        memcpy(self->outcome->stream, stream, strnlen(stream, NAME_SIZE_MAX));
-        list_init(&self->outcome->of_failed);
-        hub_lock(link->hub);
-        link->hub->pending++;
-        hub_unlock(link->hub);
-    }
-    return self;
-}
-
-static PyObject *receipt_started(struct receipt *self, int result)
-{
-    if (result == 0) {
-        return (PyObject *) self;
-    }
-    outcome_end(self->outcome, 0, 0, NULL);
-    Py_DECREF(self);
-    return result == RG_ERR_AGAIN ? Py_NewRef(Py_None) : fail(result);
-}
-
-static void receipt_dealloc(PyObject *object)
-{
-    struct receipt *self = (struct receipt *) object;
-    if (self->link->process == forks) {
-        hub_lock(self->link->hub);
-        self->outcome->is_dropped = true;
-        if (self->outcome->flag.is_raised) {
-            outcome_free(self->outcome);
-        }
-        hub_unlock(self->link->hub);
-    }
-    Py_DECREF(self->link);
-    object_free(object);
-}
-
-/* Returns whether it has its result. */
-static bool receipt_set_seen(struct receipt *self)
-{
-    struct outcome *outcome = self->outcome;
-    hub_lock(outcome->hub);
-    bool is_done = outcome->flag.is_raised;
-    outcome->hub->pending -= !is_done && !outcome->is_seen;
-    outcome->is_seen = true;
-    hub_unlock(outcome->hub);
-    return is_done;
-}
-
-static PyObject *receipt_claim(PyObject *object, PyObject *Py_UNUSED(nothing))
-{
-    struct receipt *self = (struct receipt *) object;
-    if (self->link->process == forks) {
-        (void) receipt_set_seen(self);
-    }
-    Py_RETURN_NONE;
-}
-
-static PyObject *receipt_cancel(PyObject *object, PyObject *Py_UNUSED(nothing))
-{
-    struct receipt *self = (struct receipt *) object;
-    if (self->link->process == forks && self->outcome->request != 0 && !self->link->is_closed) {
-        rg_request_cancel(self->link->client, self->outcome->request);
-    }
-    Py_RETURN_NONE;
-}
-
-static PyObject *receipt_result(PyObject *object, PyObject *Py_UNUSED(nothing))
-{
-    struct receipt *self = (struct receipt *) object;
-    const struct outcome *outcome = self->outcome;
-    if (!link_is_ours(self->link)) {
-        return NULL;
-    }
-    if (!receipt_set_seen(self)) {
-        return fail_with(RG_ERR_TIMEOUT, "there is no result yet", 0);
-    }
-    if (outcome->is_commit && outcome->code == RG_ERR_WRONG_OFFSET) {
-        return fail_by("commit_conflict_of", outcome->code, outcome->cause, 0);
-    }
-    return outcome->code < 0 ? fail_with(outcome->code, outcome->cause, 0)
-                             : offset_to(outcome->offset, outcome->is_duplicate);
-}
-
-static PyObject *receipt_partition(PyObject *object, PyObject *Py_UNUSED(nothing))
-{
-    return PyLong_FromUnsignedLong(((struct receipt *) object)->outcome->partition);
-}
-
-static PyObject *receipt_replies(PyObject *object, PyObject *Py_UNUSED(nothing))
-{
-    const struct outcome *outcome = ((struct receipt *) object)->outcome;
-    PyObject *list = PyList_New(0);
-    for (const struct reply *at = outcome->replies; list != NULL && at != NULL; at = at->older) {
-        items_add(&list, delivery_to(&at->delivery));
-    }
-    return list;
-}
-
-static PyObject *receipt_wait(PyObject *object, PyObject *seconds)
-{
-    struct receipt *self = (struct receipt *) object;
-    return flag_wait(self->link, &self->outcome->flag, seconds);
-}
-
-static PyObject *receipt_watch(PyObject *object, PyObject *Py_UNUSED(nothing))
-{
-    struct receipt *self = (struct receipt *) object;
-    return flag_watch(self->link, &self->outcome->flag);
-}
-
-static PyMethodDef methods[] = {
-    {"result", receipt_result, METH_NOARGS, NULL},
-    {"claim", receipt_claim, METH_NOARGS, NULL},
-    {"cancel", receipt_cancel, METH_NOARGS, NULL},
-    {"wait", receipt_wait, METH_O, NULL},
-    {"watch", receipt_watch, METH_NOARGS, NULL},
-    {"replies", receipt_replies, METH_NOARGS, NULL},
-    {"partition", receipt_partition, METH_NOARGS, NULL},
-    {0},
-};
-static PyType_Slot slots[] = {{Py_tp_dealloc, receipt_dealloc}, {Py_tp_methods, methods}, {0}};
-PyType_Spec receipt_spec = {"railgun._native.Receipt", sizeof(struct receipt), 0,
-                            Py_TPFLAGS_DISALLOW_INSTANTIATION, slots};
 
 /* --- streams --- */
 
@@ -358,25 +137,24 @@ static PyObject *publish_expecting(PyObject *Py_UNUSED(module), PyObject *argume
     PyObject *records, *given, *last_id, *fence;
     struct keep keep = {0};
     struct rg_expect expect = {0};
-    struct rg_published published = {0};
     const struct rg_message *messages = NULL;
     size_t count = 0;
-    PyObject *offset = NULL;
+    struct receipt *receipt = NULL;
+    PyObject *started = NULL;
     if (PyArg_ParseTuple(arguments, "O!sOO!OO", link_type, &link, &stream, &records, &PyDict_Type,
                          &given, &last_id, &fence) &&
         fields_from(given, fields, &expect) &&
         bytes_from(&keep, last_id, "expect_last_id", &expect.last_id) &&
         bytes_from(&keep, fence, "fence", &expect.fence) &&
-        (messages = messages_from(&keep, records, &count)) != NULL && link_enter(link)) {
-        int result = rg_publish_batch(link->client, stream, messages, count, &expect, &published);
+        (messages = messages_from(&keep, records, &count)) != NULL &&
+        (receipt = receipt_of_call(link, stream, NULL)) != NULL) {
+        int result = publish_batch_begin(link->client, stream, messages, count, &expect,
+                                         (struct on_written){on_expected, receipt->outcome});
         name_large_record(link->client, result, messages, count);
-        struct rg_place place = rg_place_of(link->client, stream, published.base_offset);
-        link_leave();
-        offset = result == 0 ? offset_to(place.offset, published.count == 0)
-                             : fail_with(result, rg_last_error(NULL), published.next_offset);
+        started = receipt_started(receipt, result);
     }
     keep_release(&keep);
-    return offset;
+    return started;
 }
 
 /* If one of them is not, the others come again, as after any commit that fails. */
@@ -450,7 +228,7 @@ static PyObject *commit(PyObject *Py_UNUSED(module), PyObject *arguments)
                          &PyTuple_Type, &outputs) &&
         txn_from(&keep, source, messages, outputs, &txn) &&
         (receipt = receipt_new(source->link, "")) != NULL) {
-        receipt->outcome->is_commit = true;
+        receipt->outcome->conflict_of = "commit_conflict_of";
         struct rg_consumer *consumer = source_consumer(source);
         int result = consumer != NULL
                          ? rg_commit_async(consumer, &txn, on_committed, receipt->outcome)
@@ -488,9 +266,7 @@ static PyObject *queued(struct link *link, int result)
     if (result != 0) {
         return result == RG_ERR_AGAIN ? Py_NewRef(Py_None) : fail(result);
     }
-    if (!link->is_closed) { /* another thread may have closed it during a slow call */
-        hub_note_failure(link->hub, client_poll_refusal(link->client));
-    }
+    hub_note_failure(link->hub, client_poll_refusal(link->client));
     return losses_log(link) ? Py_NewRef(Py_True) : NULL;
 }
 
@@ -544,7 +320,6 @@ static PyObject *request(PyObject *Py_UNUSED(module), PyObject *arguments)
     return started;
 }
 
-/* Slow if it has headers. */
 static PyObject *reply(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct link *link = NULL;
@@ -556,15 +331,7 @@ static PyObject *reply(PyObject *Py_UNUSED(module), PyObject *arguments)
     if (PyArg_ParseTuple(arguments, "O!OOO", link_type, &link, &to, &parts[0], &parts[3]) &&
         bytes_from(&keep, to, "reply_to", &reply_to) &&
         topic_message_from(&keep, parts, &message) && link_is_open(link)) {
-        int code = 0;
-        if (message.header_count == 0) {
-            code = rg_reply(link->client, reply_to, message.payload.data, message.payload.size);
-        } else if (link_enter(link)) {
-            code = rg_reply_message(link->client, reply_to, &message);
-            link_leave();
-        }
-        /* too late: as without headers */
-        result = queued(link, code == RG_ERR_RS_CLOSED ? 0 : code);
+        result = queued(link, reply_queue_message(link->client, reply_to, &message));
     }
     keep_release(&keep);
     return result;

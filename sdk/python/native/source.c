@@ -4,7 +4,6 @@
 
 #include <structmember.h>
 
-#include "client/base/event_loop.h"
 #include "client/consume/wakeup.h"
 #include "common/base/minmax.h"
 
@@ -45,6 +44,7 @@ struct source {
     size_t credit, recent_size;
     /* guarded by the hub's lock: */
     struct flag flag; /* `take` may have something new */
+    size_t calls;     /* open calls that use the consumer */
     struct list events;
     _Atomic size_t event_count;
 };
@@ -102,6 +102,11 @@ static void on_topic_event(void *ud, struct rg_subscription *Py_UNUSED(subscript
 /* Without the GIL. */
 static void source_shut(struct source *self)
 {
+    hub_lock(self->hub);
+    while (self->calls != 0) {
+        (void) pthread_cond_wait(&self->hub->changed, &self->hub->lock);
+    }
+    hub_unlock(self->hub);
     (void) pthread_rwlock_wrlock(&self->use);
     if (self->has_failed && !self->is_excused && consumer_has_in_hand(self->consumer)) {
         consumer_count_close_as_loss(self->consumer);
@@ -577,6 +582,24 @@ static PyObject *source_set_failed(PyObject *object, PyObject *value)
     Py_RETURN_NONE;
 }
 
+/* Returns a receipt for a call that uses the consumer. Closing the consumer waits for the call. */
+static struct receipt *receipt_of_consumer(const struct source_object *self)
+{
+    struct receipt *receipt = receipt_of_call(self->link, "", NULL);
+    if (receipt == NULL) {
+        return NULL;
+    }
+    if (source_consumer(self) == NULL) { /* logging a loss lets other threads run */
+        Py_XDECREF(receipt_started(receipt, RG_ERR_AGAIN));
+        return NULL;
+    }
+    hub_lock(self->link->hub);
+    receipt->outcome->calls = &self->source->calls;
+    self->source->calls++;
+    hub_unlock(self->link->hub);
+    return receipt;
+}
+
 static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct record *message = NULL;
@@ -587,22 +610,19 @@ static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
     if (message->is_returned) {
         return fail_with(RG_ERR_STALE_DELIVERY, "it was given back or taken back", 0);
     }
+    struct receipt *receipt = receipt_of_consumer(message->source);
+    if (receipt == NULL) {
+        return NULL;
+    }
     /* librailgun says why a stale one is refused, if it gets an offset that it never had */
     uint64_t offset = message_is_stale(message) ? UINT64_MAX - 1 : message->position;
-    message->is_syncing = true;
-    (void) link_enter(message->source->link); /* cannot fail: it is open */
-    struct source *source = message->source->source;
-    (void) pthread_rwlock_rdlock(&source->use);
-    bool is_open = source->consumer != NULL;
-    int result = is_open ? rg_ack_sync(source->consumer, offset, offset) : 0;
-    (void) pthread_rwlock_unlock(&source->use);
-    link_leave();
-    message->is_syncing = false;
-    if (!is_open) {
-        return fail_with(RG_ERR_CLOSED, "the consumer is closed", 0);
+    int result =
+        ack_sync_begin(message->source->source->consumer, offset, receipt_on_answer(receipt));
+    if (result == 0) {
+        message->is_syncing = true;
+        receipt->syncing = (struct record *) Py_NewRef((PyObject *) message);
     }
-    message->is_settled = message->is_settled || result == 0;
-    return result == 0 ? Py_NewRef(Py_None) : fail(result);
+    return receipt_started(receipt, result);
 }
 
 int message_reject(struct record *self, const struct rg_nack *nack, uint64_t last_open)
@@ -625,18 +645,13 @@ static PyObject *pull(PyObject *Py_UNUSED(module), PyObject *arguments)
     struct source_object *self = NULL;
     unsigned count = 0;
     unsigned wait_ms = 0;
+    struct receipt *receipt = NULL;
     if (!PyArg_ParseTuple(arguments, "O!II", source_type, &self, &count, &wait_ms) ||
-        !source_is_open(self)) {
+        !source_is_open(self) || (receipt = receipt_of_consumer(self)) == NULL) {
         return NULL;
     }
-    (void) link_enter(self->link); /* cannot fail: it is open */
-    (void) pthread_rwlock_rdlock(&self->source->use);
-    struct rg_consumer *consumer = self->source->consumer;
-    int result = consumer != NULL ? rg_consumer_pull(consumer, count, wait_ms) : 0;
-    (void) pthread_rwlock_unlock(&self->source->use);
-    link_leave();
-    /* `take` reports the end */
-    return result == 0 || result == RG_ERR_CLOSED ? Py_NewRef(Py_None) : fail(result);
+    return receipt_started(
+        receipt, pull_begin(self->source->consumer, count, wait_ms, receipt_on_answer(receipt)));
 }
 
 PyMethodDef source_functions[] = {

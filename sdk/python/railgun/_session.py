@@ -1,6 +1,7 @@
 """How a client waits: by blocking its thread, or in an event loop. Also closes the clients that the
 program has not closed. Calls of librailgun that block cannot be interrupted, so workers make them
-for the main thread and for tasks."""
+for the main thread and for tasks. Calls that programs make for each record return a receipt, and
+need no worker."""
 import asyncio
 import atexit
 import collections
@@ -25,6 +26,7 @@ GRACE_SECONDS = 2  # how long closing may take after Ctrl-C, or in a cancelled t
 ROOM_SECONDS = 0.002  # how often to look for room; a full window lasts much longer
 TURN_SECONDS = 0.002  # how long a task that never has to wait may keep the event loop
 WORKERS_MAX = 32  # for the tasks of one client
+ASKS_MAX = 1024  # more tasks wait before their timeouts begin
 INTERRUPTS = (KeyboardInterrupt, asyncio.CancelledError)
 
 # --- workers. The garbage collector may submit a job at any time, so there is no lock. ---
@@ -219,8 +221,8 @@ class Session:
     def __reduce__(self) -> str:
         raise TypeError("a Railgun client cannot be pickled: connect in the other process")
 
-    async def call(self, function: Callable[..., T], *arguments: object, is_long: bool = False) -> T:
-        """`is_long`: it waits for messages, and must not keep other calls from their workers."""
+    async def call(self, function: Callable[..., T], *arguments: object) -> T:
+        """Makes a call that blocks."""
         if not _gevent.is_in_use() and threading.current_thread() is not threading.main_thread():
             return function(*arguments)
         future = submit(lambda: function(*arguments))
@@ -230,6 +232,14 @@ class Session:
         except BaseException:
             future.add_done_callback(discard)
             raise
+
+    async def ask(self, begin: Callable[..., _native.Receipt | None], *arguments: object) -> Any:
+        """Begins a call, and returns its result. Returns None if `begin` has declined."""
+        receipt = begin(*arguments)
+        if receipt is None:
+            return None
+        await self.wait(receipt, math.inf)
+        return receipt.result()
 
     async def wait(self, awaited: _native.Receipt | _native.Source, seconds: float) -> bool:
         if _gevent.is_in_use():
@@ -312,6 +322,7 @@ class AsyncSession(Session):
         self.waiters: dict[int, set[asyncio.Future[bool]]] = {}  # by the number from `watch`
         self.queued: collections.Counter[Hashable] = collections.Counter()
         self.workers = asyncio.Semaphore(WORKERS_MAX)
+        self.asks = asyncio.Semaphore(ASKS_MAX)
         self.yield_at = 0.0
 
     def enter_loop(self) -> asyncio.AbstractEventLoop:
@@ -320,11 +331,12 @@ class AsyncSession(Session):
             if self.loop and (self.loop.is_running() or self.waiters and not self.loop.is_closed()):
                 raise UsageError(USAGE, "another event loop uses this client: connect in each one")
             self.loop, self.waiters, self.workers = loop, {}, asyncio.Semaphore(WORKERS_MAX)
+            self.asks = asyncio.Semaphore(ASKS_MAX)
         return loop
 
-    async def call(self, function: Callable[..., T], *arguments: object, is_long: bool = False) -> T:
+    async def call(self, function: Callable[..., T], *arguments: object) -> T:
         self.enter_loop()
-        workers = asyncio.Semaphore() if is_long else self.workers
+        workers = self.workers
         await workers.acquire()
         job = submit(lambda: function(*arguments))
         future = asyncio.wrap_future(job)
@@ -335,6 +347,11 @@ class AsyncSession(Session):
         except BaseException:
             job.add_done_callback(discard)
             raise
+
+    async def ask(self, begin: Callable[..., _native.Receipt | None], *arguments: object) -> Any:
+        self.enter_loop()
+        async with self.asks:
+            return await super().ask(begin, *arguments)
 
     def wake_raised(self) -> None:
         for number in memoryview(self.link.take_raised()).cast("N"):

@@ -6,7 +6,6 @@ import functools
 import logging
 import math
 import sys
-import threading
 import time
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterable
@@ -14,7 +13,8 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from . import _failures, _native, _run
-from ._errors import CLOSED, CORRUPT, NO_RESULT, TIMEOUT, USAGE, Error, UsageError, error_of, log
+from ._errors import (CLOSED, CORRUPT, NO_RESULT, TIMEOUT, USAGE, ClosedError, Error, UsageError,
+                      error_of, log)
 from ._native import Message, Offset, Record
 from ._session import Job, Session, patience, sleep_in_worker, submit
 from ._timers import Outputs, outputs_of
@@ -68,7 +68,6 @@ class Receipt(Pending):
 
 class Source(Generic[T]):
     """What consumers, readers and subscriptions have in common."""
-    _longest_wait = math.inf
     _follows = True  # else a loop that ends early would look complete
     _ends_with_client = False
 
@@ -131,7 +130,7 @@ class Source(Generic[T]):
             left = left if left > 0 else self._source.expects()
             is_late = left <= 0
             if not is_late:
-                await self._session.wait(self._source, min(left, self._longest_wait))
+                await self._session.wait(self._source, left)
 
     async def _next(self, error: Error | None = None) -> T | None:
         """For loops, after _take has returned nothing or has raised this error."""
@@ -204,7 +203,6 @@ def note_newest(newest: dict[bytes, Record], record: Record) -> None:
 
 class Reader(Source[Record]):
     """The records of a stream, in order. After a CORRUPT error, it goes on behind the damage."""
-    _longest_wait = 0.25  # a reader does not wake us while a new leader collects the keys
 
     def __init__(self, session: Session, source: _native.Source, name: str,
                  timeout: Seconds | None, follow: bool, last_per_key: bool) -> None:
@@ -406,7 +404,7 @@ class Consumer(JobSource[Message]):
         self._has_failed = False  # nobody will settle what is in hand
         self._asks = 0  # grows when the program takes messages other than by a running loop
         self._pulled: list[Message] = []  # by a call that was interrupted
-        self._pulling = threading.Lock()  # its worker may still wait
+        self._last_pull: _native.Receipt | None = None  # after a cancel, it may still be open
         self._turn: dict[None, tuple[Job[None], float]] = {}  # the pull at work, and when it ends
 
     def __del__(self) -> None:
@@ -546,9 +544,12 @@ class Consumer(JobSource[Message]):
     def _describe(self, job: Message) -> str:
         return f"offset {job.offset}" + (f" of partition {job.partition}" if job.partition else "")
 
-    def _pull(self, count: int, wait_ms: int) -> None:
-        with self._pulling:
-            _native.pull(self._source, count, wait_ms)
+    async def _pull(self, count: int, wait_ms: int) -> None:
+        if self._last_pull:
+            await self._session.wait(self._last_pull, math.inf)
+        self._last_pull = receipt = _native.pull(self._source, count, wait_ms)
+        with contextlib.suppress(ClosedError):  # `take` reports the end
+            await self._session.result(receipt)
 
     async def pull(self, count: int, wait: Seconds = 0) -> list[Message]:
         """With `on_demand`: returns `count` messages, or those that have come within `wait`.
@@ -584,15 +585,14 @@ class Consumer(JobSource[Message]):
                     return messages
                 left = max(end - time.monotonic(), 0)
                 is_last = left <= PULL_SECONDS
-                await self._session.call(self._pull, count - len(messages),
-                                         math.ceil(min(left, PULL_SECONDS) * 1000), is_long=True)
+                await self._pull(count - len(messages), math.ceil(min(left, PULL_SECONDS) * 1000))
         except BaseException:
             self._pulled = messages  # for the next call
             raise
 
     async def ack_sync(self, message: Message) -> None:
         """Acknowledges the message, and waits until that and all earlier acks are durable."""
-        await self._session.call(_native.ack_sync, message)
+        await self._session.ask(_native.ack_sync, message)
 
     async def _commit(self, messages: Message | Iterable[Message],
                       outputs: Outputs | None) -> _native.Receipt:

@@ -11,7 +11,7 @@ from typing import Any, Self, TypeVar
 from . import _native, _run
 from ._errors import USAGE, Error, UsageError
 from ._session import Session, submit
-from ._sources import RETRY_SECONDS, JobSource, OnEvent
+from ._sources import JobSource, OnEvent
 from ._values import Data, Headers, Seconds
 
 ANSWER_SECONDS = 600  # how long a drain waits for handlers: the longest timeout of a request
@@ -68,10 +68,8 @@ class Delivery(Delivered):
             return
         session = self._session
         arguments = session.link, self._reply_to, payload, headers
-        if not headers and (session.lanes or not _native.reply(*arguments)):
+        if session.lanes or not _native.reply(*arguments):
             await session.start(None, lambda: _native.reply(*arguments))
-        while headers and not await session.call(_native.reply, *arguments):  # then it is slow
-            await session.sleep(RETRY_SECONDS)
         self._is_answered = True
 
     async def fail(self: Delivered, text: str) -> None:

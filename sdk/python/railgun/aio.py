@@ -13,7 +13,8 @@ import math
 import operator
 import os
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Literal
 
@@ -33,6 +34,7 @@ from ._values import (ALL_PARTITIONS, MODES, Append, Data, DeadLetter, GroupInfo
 
 __all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
            "connect"]
+SCAN_SECONDS = 0.05  # how often to ask a new leader that collects its keys
 
 
 class Stream:
@@ -105,8 +107,8 @@ class Stream:
         what = 1 if expect_offset is not None else 4 if expect_last_id is not None else 0
         if what or fence is not None:
             expect = {"what": what, "next_offset": expect_offset}
-            return await session.call(_native.publish_expecting, session.link, self.name, batch,
-                                      expect, expect_last_id, fence)
+            return await self._write(_native.publish_expecting, batch, expect, expect_last_id,
+                                     fence)
         return await session.result(await session.start(
             self.name, lambda: _native.publish_batch(session.link, self.name, batch)))
 
@@ -118,10 +120,24 @@ class Stream:
 
         Returns the offset of the last record, which is the `if_offset` of the next append.
         In a commit, use `Append`."""
+        return await self._write(_native.append, key,
+                                 *appended_of(Append(key, records, if_offset=if_offset)),
+                                 stream_id_of(stream_id), is_of_key=True)
+
+    async def _write(self, begin: Callable[..., _native.Receipt], *arguments: object,
+                     is_of_key: bool = False) -> Offset:
+        """Makes a publish with a condition. A new leader refuses those `is_of_key` with OVERLOADED
+        until it knows its keys."""
         session = self._session
-        return await session.call(_native.append, session.link, self.name, key,
-                                  *appended_of(Append(key, records, if_offset=if_offset)),
-                                  stream_id_of(stream_id))
+        end = time.monotonic() + session.timeout - SCAN_SECONDS
+        while True:
+            try:
+                offset: Offset = await session.ask(begin, session.link, self.name, *arguments)
+                return offset
+            except Error as error:
+                if not is_of_key or error.name != "OVERLOADED" or time.monotonic() >= end:
+                    raise
+            await session.sleep(SCAN_SECONDS)
 
     async def history(self, key: str | bytes, last: int | None = None, *,
                       stream_id: StreamId | None = None) -> list[Record]:
@@ -129,8 +145,11 @@ class Stream:
         if last is not None and not 0 < operator.index(last) < 2**64:
             raise UsageError(USAGE, "last is at least 1; for all records, use None")
         session = self._session
-        return await session.call(_native.history, session.link, self.name, key, int(last or 0),
-                                  stream_id_of(stream_id))
+        query = session.link, self.name, key, int(last or 0), stream_id_of(stream_id)
+        records: list[Record] | None = await session.ask(_native.short_history, *query)
+        if records is None:
+            return await session.call(_native.history, *query)
+        return records[::-1][:last]
 
     async def schedule(self, payload: Data, *, name: str | None = None,
                        after: Seconds | None = None, at: datetime | None = None,
@@ -159,14 +178,15 @@ class Stream:
             parts.append(parts_of(timer))
         if not parts:
             return []
-        records, whens = zip(*parts)
-        return list(map(timer_of, await self._session.call(_native.schedule, self._session.link,
-                                                           self.name, records, whens)))
+        session = self._session
+        arguments = session.link, self.name, *zip(*parts)
+        return list(map(timer_of, await session.ask(_native.schedule_few, *arguments)
+                        or await session.call(_native.schedule, *arguments)))
 
     async def cancel(self, name: str) -> Cancelled:
         """Cancels a timer or a schedule. Raises NotFoundError if it has fired, or was never set."""
         session = self._session
-        return Cancelled(await session.call(_native.cancel_timer, session.link, self.name, name))
+        return Cancelled(await session.ask(_native.cancel_timer, session.link, self.name, name))
 
     async def revoke(self, name: str) -> int:
         """Cancels the timer if it waits, and removes the records whose key is its name. So a job
@@ -179,7 +199,7 @@ class Stream:
     async def timer(self, name: str) -> Timer:
         """Returns a timer that waits, with its record, or raises NotFoundError."""
         session = self._session
-        return timer_of(await session.call(_native.get_timer, session.link, self.name, name))
+        return timer_of(*await session.ask(_native.get_timer, session.link, self.name, name))
 
     async def timers(self, limit: int | None = None) -> list[Timer]:
         """Returns the timers and schedules that wait: all, or at most `limit`."""
@@ -194,7 +214,9 @@ class Stream:
 
     async def get(self, key: str | bytes) -> Record | None:
         """Returns the newest record with this key. In a table, a deleted key has none."""
-        return await self._session.call(_native.get, self._session.link, self.name, key)
+        session = self._session
+        record: Record | None = await session.ask(_native.get, session.link, self.name, key)
+        return record
 
     async def put(self, key: str | bytes, value: Data, *, if_offset: int | None = None,
                   ttl: Seconds | None = None, id: Data | None = None,
@@ -211,7 +233,6 @@ class Stream:
         return await self._put(NewRecord(b"", key, is_null=True), if_offset, None)
 
     async def _put(self, record: NewRecord, if_offset: int | None, ttl: Seconds | None) -> Offset:
-        session = self._session
         options = {"if_offset": limit_of(if_offset), "ttl_ms": limit_of(ms_of("ttl", ttl))}
         if record.key and if_offset is None and ttl is None and not record.is_null:
             try:  # such puts of many tasks share batches
@@ -220,15 +241,15 @@ class Stream:
             except Error as error:
                 if error.name != "OVERLOADED":
                     raise
-        return await session.call(_native.put, session.link, self.name, (record,), options)
+        return await self._write(_native.put, (record,), options, is_of_key=True)
 
     async def keys(self, filter: str | None = None) -> list[bytes]:
         """Returns the keys that have a value. `filter` is as in `read`."""
         async with self.read(filter=filter, last_per_key=True) as reader:
             newest: dict[bytes, tuple[int, float, bool]] = {}  # without the values
             async for record in reader:
-                partition, time, _ = newest.get(record.key, (record.partition, 0, False))
-                if partition == record.partition or time <= record.timestamp:
+                partition, timestamp, _ = newest.get(record.key, (record.partition, 0, False))
+                if partition == record.partition or timestamp <= record.timestamp:
                     newest[record.key] = record.partition, record.timestamp, record.is_null
         return [key for key, (_, _, is_deleted) in newest.items() if not is_deleted]
 

@@ -214,3 +214,18 @@ def test_a_task_from_before_a_run_waits_for_its_jobs(stream: Stream,
     stream.publish_batch(["warm-up", "job"])
     asyncio.run(asyncio.wait_for(main(), WAIT))
     assert stream.group_info("g").lag == 0
+
+
+def test_a_reader_that_follows_is_not_woken_while_nothing_comes(stream: Stream) -> None:
+    async def main() -> None:
+        async with aio.connect(timeout=WAIT) as client:
+            reader = await client.stream(stream.name).read(follow=True)
+            takes, take = itertools.count(), reader._take
+            reader._take = lambda: (next(takes), take())[1]
+            receiving = asyncio.create_task(reader.receive())
+            await asyncio.wait([receiving], timeout=3.5)  # the Read is renewed each second
+            assert next(takes) <= 2
+            stream.publish("x")
+            record = await receiving
+            assert record and record.text == "x"
+    asyncio.run(main())
