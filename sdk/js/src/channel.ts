@@ -75,12 +75,14 @@ export abstract class Channel<T> extends Source<T> {
     this.#attaching = link;
     this.#usedMessages = this.#usedBytes = 0;
     channels.set(channel, (frame, size) => {
+      clock.later(this.#pumpAfterInput);
       const end = frame.error ?? frame.cancel;
       if (!end) return this.received(frame, size);
       this.#refused(errorOf({ code: end.code || Code.CLOSED, detail: end.detail }), frame.cancel);
     });
     link.ask({ channel, ...this.request() }, clock.deadline(this.session.timeoutMs), (answer) => {
       if (this.number !== channel) return;
+      clock.later(this.#pumpAfterInput);
       try {
         if (answer instanceof RailgunError) throw answer;
         this.attached(answer, link);
@@ -99,6 +101,8 @@ export abstract class Channel<T> extends Source<T> {
       this.use(0, 0);
     });
   }
+
+  readonly #pumpAfterInput = (): void => this.pump();
 
   #detach(error: RailgunError, cancel?: Cancel): void {
     const wasUp = this.link !== undefined;

@@ -35,9 +35,18 @@ export function isEmpty(data: Data | null): boolean {
   return typeof data === "string" ? data === "" : data === null || data.byteLength === 0;
 }
 
+/** The fewest bytes that the data takes, without encoding it; 0 for other values. */
+export const leastSize = (data: unknown): number =>
+  typeof data === "string" ? data.length : (data as ArrayBuffer | undefined)?.byteLength ?? 0;
+
+const largerThanFrame = (size: number, max: number) =>
+  new RailgunError(Code.TOO_LARGE, `${size} bytes: the server takes ${max}`);
+
 export class Writer {
   bytes = new Uint8Array(64);
   size = 0;
+  /** While a frame is written: `data` copies nothing that would make the frame larger. */
+  frame: { start: number; max: number } | undefined;
 
   view(): Uint8Array {
     return this.bytes.subarray(0, this.size);
@@ -79,6 +88,10 @@ export class Writer {
   }
 
   data(number: number, value: unknown, what: string): void {
+    if (this.frame) {
+      const size = this.size - this.frame.start + leastSize(value);
+      if (size > this.frame.max) throw largerThanFrame(size, this.frame.max);
+    }
     if (typeof value === "string") return this.#text(number, value);
     const bytes = bytesOf(value, what);
     this.uint(number * 8 + BYTES);
@@ -261,16 +274,17 @@ export function encodeFrame(out: Writer, frame: Frame, frameMax = Infinity): num
   try {
     out.reserve(4);
     out.size += 4;
+    out.frame = { start: out.size, max: frameMax };
     encode(out, "Frame", frame);
     const size = out.size - start - 4;
-    if (size > frameMax) {
-      throw new RailgunError(Code.TOO_LARGE, `${size} bytes: the server takes ${frameMax}`);
-    }
+    if (size > frameMax) throw largerThanFrame(size, frameMax);
     for (let i = 0; i < 4; i++) out.bytes[start + i] = size >>> 8 * i;
     return size + 4;
   } catch (error) {
     out.size = start;
     throw error;
+  } finally {
+    out.frame = undefined;
   }
 }
 

@@ -6,7 +6,9 @@ import { Code, RailgunError, checkName, checkOptions, tooOld, usage } from "./er
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { type Message, rangesOf } from "./message.js";
-import { type NewRecord, RECORD_FIELDS, checkPriority, encodeRecord } from "./records.js";
+import {
+  type NewRecord, RECORD_FIELDS, checkBatchSize, checkPriority, encodeRecord,
+} from "./records.js";
 import type { Session } from "./session.js";
 import { type When, encodeCancel, encodeTimer, tableOf } from "./timers.js";
 
@@ -93,11 +95,12 @@ export function refuse(messages: Message[], error: unknown): void {
   for (const message of messages) message.nack({ delayMs, uncounted: noCount, reason });
 }
 
-function wireAppend(append: Append): wire.Output {
+function wireAppend({ hello }: Session, append: Append): wire.Output {
   checkOptions(append, { stream: 1, key: 1, ifOffset: 1, records: 1 }, "append's field");
   const out = new Writer();
   for (const record of recordsOfAppend(append.key, append.records, append)) {
-    encodeRecord(out, record.payload, record);
+    encodeRecord(hello, out, record.payload, record);
+    checkBatchSize(hello, out);
   }
   const head = { stream: checkName("stream", append.stream), keyOffset: append.ifOffset as bigint };
   encode(new Writer(), "Output", head); // checks the offset
@@ -111,7 +114,7 @@ function wireOutputs(session: Session, records: Iterable<AnyOutput>): wire.Outpu
   const appends: wire.Output[] = [];
   for (const record of records as Iterable<Output & CancelTimer & Append>) {
     if (record.records != null) {
-      appends.push(wireAppend(record));
+      appends.push(wireAppend(session, record));
       continue;
     }
     const isTimer = record.timer != null || record.cancel != null;
@@ -121,9 +124,10 @@ function wireOutputs(session: Session, records: Iterable<AnyOutput>): wire.Outpu
     const stream = isTimer ? tableOf(checkName("stream", record.stream)) : record.stream;
     if (!batches.has(stream)) batches.set(checkName("stream", stream), new Writer());
     const out = batches.get(stream)!;
-    if (!isTimer) encodeRecord(out, record.payload, record);
+    if (!isTimer) encodeRecord(session.hello, out, record.payload, record);
     else if (record.timer) encodeTimer(session, out, record.payload, record, record.timer);
-    else encodeCancel(out, record.cancel);
+    else encodeCancel(session, out, record.cancel);
+    checkBatchSize(session.hello, out);
   }
   if (appends.length > 1) throw usage("a commit may have only one append");
   if (appends.some(({ stream }) => batches.has(stream!))) {
@@ -195,6 +199,8 @@ export class Committer {
       if (error) commit.settle(error);
       else this.#send(commit, route!);
     }
+    if (this.#queue.size > 0) this.session.senders.add(this.pump);
+    else this.session.senders.delete(this.pump);
     // In strict order, a nack returns all later messages without counting them. So the commit at
     // fault comes first, and all wait for the open commits: the group rewinds once.
     if (!this.owner.isStrict() || this.#open.size === 0) {

@@ -5,7 +5,7 @@ import { Code, RailgunError, errorOf, positive, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import {
-  type NewRecord, type RecordOptions, checkStreamId, encodeRecord, idOf,
+  type NewRecord, type RecordOptions, checkBatchSize, checkStreamId, encodeRecord, idOf,
 } from "./records.js";
 import type { Part, Session } from "./session.js";
 
@@ -44,6 +44,8 @@ const WINDOW_BYTES = 4 << 20;
 const RECORD_OVERHEAD = 200;
 /** More than the fields of a Publish need, but for its name and conditions. */
 const HEAD_BYTES = 128;
+/** Far more than valid conditions need. */
+const HEAD_BYTES_MAX = 1 << 16;
 /** A cluster knows the number of a publish for an hour. Rely on it for half of that. */
 const NUMBERS_MS = 1800000;
 /**
@@ -132,12 +134,12 @@ export class Publisher implements Part {
   #lastNumber = 0;
   /** They wait for the batches up to `last`, in this order. */
   readonly #followers: { last: number; done: (failure?: RailgunError) => void }[] = [];
-  #hello: wire.HelloOk = {};
 
   constructor(private readonly session: Session) {
     this.#producer = session.platform.random();
     this.#bufferBytes = positive("bufferBytes", session.options.bufferBytes, 256 << 20);
     session.parts.add(this);
+    session.senders.add(this.pump);
   }
 
   #lane(stream: string): Lane {
@@ -156,13 +158,7 @@ export class Publisher implements Part {
   }
 
   #add(batch: Batch, payload: Data, options: RecordOptions | undefined): void {
-    const before = batch.records.size;
-    const limit = this.#hello.recordMax || 1 << 20;
-    encodeRecord(batch.records, payload, options);
-    if (batch.records.size - before > limit + 5) { // the server checks the exact limit
-      batch.records.size = before;
-      throw new RailgunError(Code.TOO_LARGE, `a record may have at most ${limit} bytes`);
-    }
+    encodeRecord(this.session.hello, batch.records, payload, options);
     batch.count++;
     if (options && idOf(options) != null) batch.withId++;
   }
@@ -173,7 +169,8 @@ export class Publisher implements Part {
   ): Promise<bigint> {
     return new Promise<bigint>((resolve, reject) => {
       const lane = this.#lane(stream);
-      const limit = Math.min(BATCH_BYTES, (this.#hello.batchMax || Infinity) / 4,
+      const { hello } = this.session;
+      const limit = Math.min(BATCH_BYTES, (hello.batchMax || Infinity) / 4,
         (this.session.link?.rate ?? Infinity) / 4);
       let batch = lane.queue.at(-1);
       let before = batch?.records.size ?? 0;
@@ -193,7 +190,7 @@ export class Publisher implements Part {
       batch.settlers.push(resolve, reject);
       lane.bytes += batch.records.size - before + RECORD_OVERHEAD;
       if (batch.records.size >= limit
-        || batch.count >= Math.min(BATCH_RECORDS, this.#hello.batchRecordsMax || Infinity)) {
+        || batch.count >= Math.min(BATCH_RECORDS, hello.batchRecordsMax || Infinity)) {
         batch.isFull = true;
         this.#pumpLane(lane);
       }
@@ -207,13 +204,17 @@ export class Publisher implements Part {
       const lane = this.#lane(stream);
       const batch = this.#newBatch(streamId);
       if (records.length === 0) throw usage("a batch needs at least one record");
-      for (const record of records) this.#add(batch, record.payload, record);
+      for (const record of records) {
+        this.#add(batch, record.payload, record);
+        checkBatchSize(this.session.hello, batch.records);
+      }
       const { expect, fence } = conditions;
       batch.head = {
         expect: wireExpect(expect), fence: fence as Uint8Array,
         streamId: checkStreamId(conditions.streamId),
       };
-      batch.headBytes += encodeFrame(new Writer(), { publish: batch.head }); // also checks them
+      // This also checks the conditions.
+      batch.headBytes += encodeFrame(new Writer(), { publish: batch.head }, HEAD_BYTES_MAX);
       batch.head = structuredClone(batch.head); // the program may change its objects
       batch.isFull = true;
       batch.settlers.push(resolve, reject);
@@ -225,7 +226,6 @@ export class Publisher implements Part {
   }
 
   readonly pump = (): void => {
-    this.#hello = this.session.link?.hello ?? this.#hello;
     for (const lane of this.#lanes.values()) {
       this.#pumpLane(lane);
       for (const isOver of lane.waiters) if (isOver()) lane.waiters.delete(isOver);

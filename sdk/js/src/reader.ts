@@ -24,9 +24,6 @@ export interface ReadOptions extends Abortable {
 }
 
 const WAIT_MS = 1000;
-/** About thirty reads can wait in the server. One more would hold up the whole connection. */
-const WAITING_MAX = 24;
-const waiting = new WeakMap<Session, { count: number }>();
 
 export async function readPage(session: Session, read: wire.Read, signal?: AbortSignal) {
   // The server would take it for any key.
@@ -122,18 +119,9 @@ export class Reader extends Source<StoredRecord> {
   }
 
   async #fetch(): Promise<void> {
-    const { session } = this;
     this.#checkDeletions();
-    const slots = waiting.get(session) ?? { count: 0 };
-    const waitMs = this.#isAtEnd && slots.count < WAITING_MAX ? WAIT_MS : undefined;
-    waiting.set(session, slots);
-    if (waitMs) slots.count++;
-    else if (this.#isAtEnd) await session.clock.sleep(100);
-    const page = await readPage(session, { ...this.#read, waitMs }, this.#closed.signal)
-      .finally(() => {
-        if (waitMs && this.end) void session.clock.sleep(waitMs).then(() => slots.count--);
-        else if (waitMs) slots.count--;
-      });
+    const waitMs = this.#isAtEnd ? WAIT_MS : undefined;
+    const page = await readPage(this.session, { ...this.#read, waitMs }, this.#closed.signal);
     this.#noteDeletions(page);
     this.#checkDeletions();
     if (page.cursor) return this.#takeOfTopic(page.records, page);

@@ -1,8 +1,8 @@
 // Records as programs give and get them, and their batches. These are coded by hand, for speed.
 import {
-  type Data, EMPTY, Reader, type Writer, bytesOf, decode, encode, textOf,
+  type Data, EMPTY, Reader, type Writer, bytesOf, decode, encode, leastSize, textOf,
 } from "./codec.js";
-import { checkOptions, malformed, usage } from "./errors.js";
+import { Code, RailgunError, checkOptions, malformed, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 
 /** An object, or pairs of name and value, in which a name may be repeated. */
@@ -128,20 +128,50 @@ export function checkPayload(data: Data, options: RecordOptions | undefined): vo
   }
 }
 
-/** Appends a record to a batch. After an error, the batch is as before. */
+const ID_BYTES_MAX = 128;
+export const HEADERS_MAX = 32;
+export const HEADER_BYTES_MAX = 16384;
+const tooLarge = (cause: string) => new RailgunError(Code.TOO_LARGE, cause);
+
+export const recordMaxOf = (hello: wire.HelloOk): number => hello.recordMax || 1 << 20;
+export const leastSizeOfHeaders = (headers: wire.Header[] = []): number =>
+  headers.reduce((sum, { name, value }) => sum + leastSize(name) + leastSize(value), 0);
+
+function checkRecordSize(hello: wire.HelloOk, size: number): void {
+  const max = recordMaxOf(hello);
+  if (size > max) throw tooLarge(`a record may have at most ${max} bytes`);
+}
+
+/** Call it after each record of an atomic batch, so that the rest is not copied in vain. */
+export function checkBatchSize(hello: wire.HelloOk, batch: Writer): void {
+  const max = hello.batchMax || Infinity;
+  if (batch.size > max) throw tooLarge(`a batch may have at most ${max} bytes`);
+}
+
+/**
+ * Appends a record to a batch. After an error, the batch is as before. What is certainly too large
+ * is refused before it is copied; the server checks the exact limits.
+ */
 export function encodeRecord(
-  out: Writer, payload: Data, options: RecordOptions | undefined, more?: wire.Record,
+  hello: wire.HelloOk, out: Writer, payload: Data, options: RecordOptions | undefined,
+  more?: wire.Record,
 ): void {
   const before = out.size;
+  const id = options && idOf(options), key = options && keyOf(options);
+  const headers = options && wireHeaders(options);
+  if (leastSize(id) > ID_BYTES_MAX) {
+    throw tooLarge(`the message ID is longer than ${ID_BYTES_MAX} bytes`);
+  }
+  if (headers && (headers.length > HEADERS_MAX || leastSizeOfHeaders(headers) > HEADER_BYTES_MAX)) {
+    throw tooLarge(`a record may have ${HEADERS_MAX} headers, with 16 KiB in all`);
+  }
+  checkRecordSize(hello, leastSize(payload) + leastSize(key) + leastSize(more?.timer?.key));
   try {
     const start = out.begin(1);
     out.data(1, payload, "the payload (JSON.stringify makes one of an object)");
-    if (options) {
-      const id = idOf(options), key = keyOf(options), headers = wireHeaders(options);
-      if (id != null) out.data(2, id, "the ID");
-      if (key != null) out.data(3, key, "the key");
-      if (headers) encode(out, "Record", { headers });
-    }
+    if (id != null) out.data(2, id, "the ID");
+    if (key != null) out.data(3, key, "the key");
+    if (headers) encode(out, "Record", { headers });
     if (options?.eventMs != null) encode(out, "Record", { eventMs: options.eventMs });
     if (hasPriority(options)) encode(out, "Record", { priority: options?.priority });
     if (more) encode(out, "Record", more);
@@ -152,6 +182,7 @@ export function encodeRecord(
         encode(out, "Record", { isNull: true });
       } else if (!("rawHeaders" in options)) throw usage("a null record has no payload");
     }
+    checkRecordSize(hello, out.size - start);
     out.end(start);
   } catch (error) {
     out.size = before;

@@ -4,7 +4,7 @@ import { Clock, TICK_MS } from "./clock.js";
 import {
   Code, RailgunError, abortable, errorOf, ignore, malformed, notify, onAbort, positive,
 } from "./errors.js";
-import type { Frame, Hello } from "./generated/wire.js";
+import type { Frame, Hello, HelloOk } from "./generated/wire.js";
 import { Link, type Platform } from "./link.js";
 import {
   type Address, type Login, addressText, checkTokenIsSafe, orderOf, parseAddress,
@@ -37,7 +37,7 @@ export interface ConnectOptions extends Abortable {
 }
 
 export interface Part {
-  /** Send what can be sent, and end what is late. */
+  /** Send what can be sent, and end what is late. Called at each tick, and when a link is up. */
   pump?(): void;
   /** The node stops in `drainMs`. */
   leave?(drainMs: number): void;
@@ -81,6 +81,10 @@ export class Session {
   /** Without the token: programs print consumers, and with them all public fields here. */
   readonly options: Omit<ConnectOptions, "token">;
   readonly parts = new Set<Part>();
+  /** Functions that may have something to send as soon as the connection has more room. */
+  readonly senders = new Set<() => void>();
+  /** The limits of the last node. */
+  hello: HelloOk = {};
   /** Who gets the frames of each channel of this connection. */
   readonly channels = new Map<number, (frame: Frame, size: number) => void>();
   lastChannel = 0;
@@ -195,7 +199,7 @@ export class Session {
           greeted(link);
         },
         received: (link, frame, size) => this.#received(link, frame, size),
-        freed: () => this.clock.later(this.#pump),
+        freed: () => this.clock.later(this.#useRoom),
         closed: (link, error) => {
           reject(error);
           this.#lost(link, error);
@@ -248,6 +252,7 @@ export class Session {
   #up(link: Link, began: number): void {
     if (this.#cluster) notify(this.options.onState, { up: true });
     this.link = link;
+    this.hello = link.hello;
     this.#cluster = String(link.hello.cluster);
     this.#upAt = this.clock.now;
     this.greetingMs = this.#upAt - began;
@@ -306,19 +311,34 @@ export class Session {
 
   // --- work ---
 
-  readonly #pump = (): void => {
+  #pump(): void {
+    this.#startWaiters();
+    for (const part of this.parts) part.pump?.();
+    this.#checkLeaving();
+  }
+
+  /** Runs after all input, so its cost must not grow with the number of parts. */
+  readonly #useRoom = (): void => {
+    this.#startWaiters();
+    for (const send of this.senders) send();
+    this.#checkLeaving();
+  };
+
+  #startWaiters(): void {
     for (const waiter of this.#waiters) {
       if (!this.link?.hasRoom) break;
       this.#waiters.delete(waiter);
       waiter.start(this.link);
     }
-    for (const part of this.parts) part.pump?.();
+  }
+
+  #checkLeaving(): void {
     const leaving = this.#leaving;
     if (leaving) this.#confirm(leaving.link);
     if (leaving && (!leaving.link.isWaiting || this.clock.now >= this.#staysUntil(leaving))) {
       leaving.link.close(leaving.reason);
     }
-  };
+  }
 
   /**
    * Replies can come only on this connection, and a node that stops waits for them. But other work,

@@ -97,7 +97,7 @@ export function encodeTimer(
   if (run.isNull && !("rawHeaders" in run)) throw usage("a timer cannot publish a null record");
   const { name = nameFor(id ?? randomId(session)), afterMs, at, everyMs, cron, zone } = when;
   const record = { ...run, key: wireName(name), id, ttlMs: undefined, isNull: false };
-  encodeRecord(out, payload, record, {
+  encodeRecord(session.hello, out, payload, record, {
     notBeforeUs: at && Math.max(at.getTime() * 1000, 1),
     timer: {
       afterMs: afterMs && afterMs < 0 ? 0 : roundedUp(afterMs),
@@ -109,8 +109,8 @@ export function encodeTimer(
 }
 
 /** Appends a tombstone. It has an empty Timer, so that only a table of timers takes it. */
-export function encodeCancel(out: Writer, name: string): void {
-  encodeRecord(out, "", { key: wireName(name), isNull: true }, { timer: {} });
+export function encodeCancel({ hello }: Session, out: Writer, name: string): void {
+  encodeRecord(hello, out, "", { key: wireName(name), isNull: true }, { timer: {} });
 }
 
 function timerOf({ name, dueUs, timer: { everyMs, cron, zone } }: wire.TimerInfo): Timer {

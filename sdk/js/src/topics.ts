@@ -1,11 +1,14 @@
 // Ephemeral messages: topics, requests and replies. None is ever sent twice.
-import { type Data, EMPTY, Writer, encode, textOf, bytesOf } from "./codec.js";
+import { type Data, EMPTY, Writer, bytesOf, encode, leastSize, textOf } from "./codec.js";
 import { Code, RailgunError, checkName, checkOptions, ignore, positive, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import { TOO_LONG } from "./jobs.js";
 import { LazySignal } from "./lazy_signal.js";
 import type { Link } from "./link.js";
-import { Content, type HeadersInput, headerPair, keyOf, wireHeaders } from "./records.js";
+import {
+  Content, HEADERS_MAX, HEADER_BYTES_MAX, type HeadersInput, headerPair, keyOf, leastSizeOfHeaders,
+  recordMaxOf, wireHeaders,
+} from "./records.js";
 import type { ServerClock } from "./server_clock.js";
 import type { Abortable, Session } from "./session.js";
 import { Source } from "./source.js";
@@ -57,6 +60,16 @@ function checkTopic(topic: string): string {
     + "to 255 bytes, in up to 16 words between dots, without spaces, controls or wildcards");
 }
 
+/** Encodes the message to find its exact sizes, unless it is certainly too large. */
+function fits(message: wire.EsMessage, limit: number): boolean {
+  const { payload, key, headers = [] } = message;
+  const sizeOfHeader = (it: wire.Header) => encodedSize({ topic: it.name, key: it.value }) - 4;
+  return headers.length <= HEADERS_MAX
+    && leastSize(payload) + leastSize(key) + leastSizeOfHeaders(headers) <= limit
+    && encodedSize(message) <= limit && encodedSize({ key }) <= 131
+    && headers.reduce((sum, header) => sum + sizeOfHeader(header), 0) <= HEADER_BYTES_MAX;
+}
+
 /** Checks what the server would drop without an answer. */
 function wireMessage(link: Link, topic: string, payload: Data, options: PostOptions) {
   if (topic !== "") checkTopic(topic);
@@ -69,14 +82,10 @@ function wireMessage(link: Link, topic: string, payload: Data, options: PostOpti
     topic, payload: payload as Uint8Array, key: key as Uint8Array, headers,
     replyTo: replyTo as Uint8Array,
   };
-  const limit = link.hello.recordMax || 1 << 20;
-  if (headers || key !== undefined || sizeOf(payload) + 600 > limit) {
-    const sizes = (headers ?? []).map((it) => encodedSize({ topic: it.name, key: it.value }));
-    if (encodedSize(message) > limit || encodedSize({ key: message.key }) > 131 || sizes.length > 32
-      || sizes.reduce((sum, size) => sum + size - 4, 0) > 16384) {
-      throw new RailgunError(Code.TOO_LARGE,
-        `a message may have ${limit} bytes, a key of 128, and 32 headers with 16 KiB in all`);
-    }
+  const limit = recordMaxOf(link.hello);
+  if ((headers || key !== undefined || sizeOf(payload) + 600 > limit) && !fits(message, limit)) {
+    throw new RailgunError(Code.TOO_LARGE,
+      `a message may have ${limit} bytes, a key of 128, and 32 headers with 16 KiB in all`);
   }
   return message;
 }

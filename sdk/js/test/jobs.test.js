@@ -48,7 +48,7 @@ const take = async (consumer) => /** @type {Message} */ (await consumer.next());
 
 function oneJob() {
   const batch = new Writer();
-  encodeRecord(batch, "job", undefined);
+  encodeRecord({}, batch, "job", undefined);
   return { baseOffset: 1n, count: 1, batch: batch.view() };
 }
 
@@ -72,7 +72,7 @@ async function scripted(t, spec) {
   const consumer = await client.stream("s").consume({ group: "g", prefetch: 10000 });
   const deliver = (/** @type {number} */ first, count = 1, skip = 0n) => {
     const batch = new Writer();
-    for (let i = 0; i < count; i++) encodeRecord(batch, "job", undefined);
+    for (let i = 0; i < count; i++) encodeRecord({}, batch, "job", undefined);
     const skips = Array.from({ length: count }, () => skip);
     send({ deliver: { baseOffset: BigInt(first), count, skips, batch: batch.view() } });
   };

@@ -53,7 +53,7 @@ test("a negative delay is due at once", async (t) => {
 test("an item of a batch may have a priority of another kind", () => {
   const sizes = [undefined, "high", -1, 0.5, 1000, 3].map((priority) => {
     const out = new Writer();
-    encodeRecord(out, "x", Object({ priority }));
+    encodeRecord({}, out, "x", Object({ priority }));
     return out.size;
   });
   assert.deepEqual(sizes.map((size) => size - sizes[0]), [0, 0, 0, 0, 0, 2]);
