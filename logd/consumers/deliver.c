@@ -300,7 +300,7 @@ static bool page_is_replaced(struct groups *self, struct group *group, struct gr
                              uint64_t *ret_last)
 {
     const struct group_state *state = group_replicated(group);
-    struct key_query query = {.filter = state->filter, .last_count = page->records_max};
+    struct key_query query = {.filter = state->filter, .only_last = true};
     const struct selection *chosen;
     if (page->is_again || !member_of(page->member)->counts_remaining ||
         self->finished.retention != 0 || table_peek(self->stream) != NULL ||

@@ -181,11 +181,11 @@ int key_search_prepare(struct stream *stream, uint64_t from)
     return key_search_newest(stream, span_of(""), from, &offset, &damaged);
 }
 
-bool key_search_has(struct stream *stream, struct span key, uint64_t from, uint64_t end)
+uint64_t key_search_between(struct stream *stream, struct span key, uint64_t from, uint64_t end)
 {
     struct kept kept = kept_from(stream, from);
     kept.end = min_u64(kept.end, end);
-    return look_back(stream->summaries, key, &kept, &(struct step){.probes = SIZE_MAX}, NULL) != 0;
+    return look_back(stream->summaries, key, &kept, &(struct step){.probes = SIZE_MAX}, NULL);
 }
 
 void key_search_turn(struct stream *stream)

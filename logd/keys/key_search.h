@@ -19,8 +19,9 @@ int key_search_newest(struct stream *stream, struct span key, uint64_t from, uin
                       struct range *ret_damaged);
 /* Close all gaps from `from` on, except those of damaged records. Errors as above. */
 int key_search_prepare(struct stream *stream, uint64_t from);
-/* After that: has this folded key (summary.h) a kept record from `from` on, and below `end`? */
-bool key_search_has(struct stream *stream, struct span key, uint64_t from, uint64_t end);
+/* After that: the newest kept record of a folded key (summary.h) from `from` on, and below `end`;
+ * 0: there is none. */
+uint64_t key_search_between(struct stream *stream, struct span key, uint64_t from, uint64_t end);
 /* Go on reading gaps. Call it before the stream's readers are woken. */
 void key_search_turn(struct stream *stream);
 

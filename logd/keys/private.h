@@ -17,7 +17,10 @@ struct summaries {
     size_t copied_capacity;
     struct draft draft; /* after them; zeroed: none */
     uint64_t draft_number;
-    uint64_t fills;         /* how often a gap has shrunk */
+    /* Selections of last records have considered the records before `selected_end`. They are void
+     * when `revelations` rises: more records have become known there. */
+    uint64_t selected_end;
+    uint64_t revelations;
     struct list of_changed; /* linked until it is tidied */
     struct list of_unsaved; /* linked if it may have something to save */
     uint64_t added_ms;

@@ -1,83 +1,55 @@
-/* selection: see the header. Owns the selections that were costly, because their readers come back
- * for the next page. Must never leave out a kept record that matches. */
+/* selection: see the header. A selection of last records is corrected by the keys that were
+ * appended since, so that a repeated question costs what has changed. Must never leave out a kept
+ * record that matches. */
 #include "logd/keys/selection.h"
+
+#include <stdlib.h>
 
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "logd/keys/key_search.h"
 #include "logd/keys/private.h"
+#include "logd/keys/selection_cache.h"
 #include "logd/stream/body.h"
 
 enum {
-    SLOTS = 64,
-    UNUSED_MS = 5000,
-    FEW_RECORDS = 1024, /* so many in memory are simply scanned */
-    WINDOW_MIN = 256,   /* records that are looked at one by one for a selection */
-    WINDOW_MAX = 8192,
-    LOOKUPS_MAX = 1 << 18,
+    FEW_RECORDS = 1024,    /* so many in memory are simply scanned */
+    DRAFT_WINDOW = 8192,   /* records of a draft that are looked at in one step */
+    LOOKUPS_MAX = 1 << 20, /* of keys in later summaries, in one step */
     NEAR_BYTES = 64 << 10,
     READ_NEARS_MAX = 16,
     KEY_WORK = 32,
     FILTER_WORK = 96,
     SEEK_WORK = 4096,
-    COSTLY_WORK = 64 << 10,
+    RUN_WORK = 64, /* for finding a run of removed offsets */
+    COSTLY_WORK = 16 << 10,
     FILL_WORK_MAX = 16 << 20, /* in case the disk breaks each new summary */
 };
-
-struct slot {
-    struct buf name; /* all that the selection depends on */
-    struct selection selection;
-};
-
-struct selections {
-    struct slot slots[SLOTS];
-    size_t next; /* it has the last cheap selection */
-    struct wheel_timer timer;
-};
-
-static void slot_release(struct slot *self)
-{
-    buf_release(&self->name);
-    mem_free(self->selection.bits);
-    self->selection = (struct selection){0};
-}
-
-static void release_all(void *ud)
-{
-    struct selections *self = ud;
-    for (size_t i = 0; i < SLOTS; i++) {
-        slot_release(&self->slots[i]);
-    }
-}
-
-static void on_timer(struct wheel_timer *timer, void *ud)
-{
-    (void) timer;
-    release_all(ud);
-}
-
-struct selections *selections_new(struct logd *logd)
-{
-    struct selections *self = OWNER_NEW(logd->owner, struct selections);
-    owner_timer(logd->owner, &self->timer, on_timer, self);
-    owner_on_end(logd->owner, release_all, self);
-    return self;
-}
 
 /* --- the chosen offsets --- */
 
 static void choose(struct selection *self, uint64_t offset)
 {
-    if (self->bits == NULL) {
-        self->bits = MEM_NEW_ARRAY((self->end - self->first) / 64 + 1, uint64_t);
+    uint64_t at = offset - self->first;
+    if (at / 64 >= self->words) {
+        size_t words = (self->end - self->first) / 64 + 1;
+        self->bits = mem_resize(self->bits, words, sizeof(uint64_t));
+        memset(self->bits + self->words, 0, (words - self->words) * sizeof(uint64_t));
+        self->words = words;
     }
-    self->bits[(offset - self->first) / 64] |= UINT64_C(1) << (offset - self->first) % 64;
+    self->bits[at / 64] |= UINT64_C(1) << at % 64;
+}
+
+/* The offset must be chosen. */
+static void unchoose(struct selection *self, uint64_t offset)
+{
+    self->bits[(offset - self->first) / 64] &= ~(UINT64_C(1) << (offset - self->first) % 64);
 }
 
 /* Returns `end` if none before it is chosen. */
 static uint64_t next_chosen(const struct selection *self, uint64_t from, uint64_t end)
 {
-    while (self->bits != NULL && from < end) {
+    while (from < end && (from - self->first) / 64 < self->words) {
         uint64_t at = from - self->first;
         uint64_t word = self->bits[at / 64] >> at % 64;
         if (word != 0) {
@@ -104,6 +76,38 @@ uint64_t selection_next(const struct selection *self, uint64_t from)
     }
 }
 
+/* Add the chosen offsets of a range, whether their records are kept or not. */
+static void count_bits(const struct selection *self, uint64_t from, uint64_t end,
+                       struct selection_count *count)
+{
+    end = min_u64(end, self->first + self->words * 64);
+    for (uint64_t at = from - self->first; self->first + at < end; at += 64 - at % 64) {
+        uint64_t left = end - self->first - at;
+        uint64_t word = self->bits[at / 64] >> at % 64;
+        word &= left < 64 ? (UINT64_C(1) << left) - 1 : UINT64_MAX;
+        count->work++;
+        if (word != 0) {
+            count->records += (uint64_t) __builtin_popcountll(word);
+            count->last = self->first + at + 63 - (uint64_t) __builtin_clzll(word);
+        }
+    }
+}
+
+struct selection_count selection_count(const struct selection *self, uint64_t from, uint64_t end)
+{
+    struct selection_count count = {0};
+    for (from = selection_next(self, from); from < end; from = selection_next(self, from)) {
+        struct range removed;
+        bool has_removed = offset_set_find_from(removal_hidden(self->stream), from, &removed);
+        uint64_t kept_end = has_removed ? min_u64(removed.first, end) : end;
+        count.first = count.first != 0 ? count.first : from;
+        count.work += RUN_WORK;
+        count_bits(self, from, kept_end, &count);
+        from = kept_end;
+    }
+    return count;
+}
+
 uint64_t selection_read_end(const struct selection *self, uint64_t from)
 {
     uint64_t end = self->is_all ? self->end : from + 1;
@@ -120,16 +124,24 @@ uint64_t selection_read_end(const struct selection *self, uint64_t from)
 
 /* --- choosing --- */
 
+/* The last record of its key in a summary. */
+struct candidate {
+    uint64_t offset;
+    uint32_t key_at; /* in choice.keys */
+    uint32_t key_size;
+};
+
 struct choice {
     struct stream *stream;
     struct key_query *query;
     struct span key;         /* the query's, folded */
     struct summary *summary; /* NULL: the draft */
-    struct selection *made;
+    struct cached_selection *cached;
+    struct selection *made; /* in `cached` */
     struct kept kept;
-    uint64_t lookups;             /* that it takes to learn that a key has no later record */
-    bool checks_later;            /* otherwise the last record of each entry is chosen */
-    struct candidate *candidates; /* the last records of their keys in the summary */
+    uint64_t lookups; /* that it takes to learn that a key has no later record */
+    struct candidate *candidates;
+    bool are_sorted; /* by their keys; several matchers may mix them */
     size_t count;
     size_t capacity;
     struct buf keys;
@@ -148,10 +160,22 @@ static bool may_match(struct choice *self, struct span key)
     return key_filter_matches(self->query->filter, key);
 }
 
+/* This record outdates a record of the selection's range. 0 is ignored. Returns `offset`. */
+static uint64_t note_newer(struct choice *self, uint64_t offset)
+{
+    struct cached_selection *cached = self->cached;
+    if (offset != 0) {
+        cached->newer_first =
+            cached->newer_end != 0 ? min_u64(cached->newer_first, offset) : offset;
+        cached->newer_end = max_u64(cached->newer_end, offset + 1);
+    }
+    return offset;
+}
+
 static bool has_later(struct choice *self, struct span key, uint64_t from)
 {
     self->query->work += self->lookups * KEY_WORK;
-    return key_search_has(self->stream, key, from, self->kept.end);
+    return note_newer(self, key_search_between(self->stream, key, from, self->kept.end)) != 0;
 }
 
 static void choose_all_in_entry(struct choice *self, struct summary_walk *walk)
@@ -162,73 +186,93 @@ static void choose_all_in_entry(struct choice *self, struct summary_walk *walk)
     }
 }
 
-static void choose_last_in_entry(struct choice *self, struct summary_walk *walk)
-{
-    self->query->work += walk->offsets.size;
-    uint64_t last = summary_last_offset(walk, &self->kept);
-    if (last == 0 || last >= self->made->end || !may_match(self, walk->key)) {
-        return;
-    }
-    if (self->checks_later && !summary_may_go_on(walk)) {
-        MEM_GROW(self->candidates, self->count, self->capacity, 16);
-        self->candidates[self->count++] = (struct candidate){
-            summary_hash(walk->key), last, (uint32_t) self->keys.size, (uint32_t) walk->key.size};
-        buf_append(&self->keys, walk->key);
-    } else if (!self->checks_later || !has_later(self, walk->key, last + 1)) {
-        choose(self->made, last);
-    }
-}
-
 static struct span key_of(const struct choice *self, const struct candidate *candidate)
 {
     return span_make(self->keys.data + candidate->key_at, candidate->key_size);
 }
 
-/* Drop the candidates whose keys have a kept record in this summary. */
+/* Choose the entry's last record. Later summaries are asked afterwards. */
+static void choose_last_in_entry(struct choice *self, struct summary_walk *walk)
+{
+    self->query->work += walk->offsets.size;
+    bool has_several = summary_has_several(walk);
+    uint64_t last = summary_last_offset(walk, &self->kept);
+    if (last == 0 || !may_match(self, walk->key) || selection_has(self->made, last) ||
+        (summary_may_go_on(walk) && has_later(self, walk->key, last + 1))) {
+        return;
+    }
+    (void) note_newer(self, has_several ? last : 0);
+    choose(self->made, last);
+    self->are_sorted &=
+        self->count == 0 ||
+        span_compare(key_of(self, &self->candidates[self->count - 1]), walk->key) < 0;
+    MEM_GROW(self->candidates, self->count, self->capacity, 16);
+    self->candidates[self->count++] =
+        (struct candidate){last, (uint32_t) self->keys.size, (uint32_t) walk->key.size};
+    buf_append(&self->keys, walk->key);
+}
+
+/* Drop the candidates whose keys have a kept record in this summary; NULL: in the draft. */
 static void drop_outdated(struct choice *self, struct summary *later)
 {
-    struct candidate *items = self->candidates;
+    const struct draft *draft = &self->stream->summaries->draft;
+    struct summary_finder finder;
     size_t left = 0;
-    for (size_t at = 0; at < self->count; at++) {
-        size_t absent = summary_first_possible(later, items + at, self->count - at);
-        memmove(items + left, items + at, absent * sizeof(*items));
-        left += absent;
-        at += absent;
-        if (at < self->count) {
-            items[left] = items[at];
-            left += summary_newest(later, key_of(self, &items[at]), &self->kept) == 0;
+    self->query->work += self->count * KEY_WORK;
+    if (later != NULL) {
+        summary_finder_begin(&finder, later, self->count);
+    }
+    for (size_t i = 0; i < self->count; i++) {
+        struct span key = key_of(self, &self->candidates[i]);
+        uint64_t newer = later != NULL ? summary_finder_newest(&finder, key, &self->kept)
+                                       : draft_newest(draft, key, &self->kept);
+        if (note_newer(self, newer) != 0) {
+            unchoose(self->made, self->candidates[i].offset);
+        } else {
+            self->candidates[left++] = self->candidates[i];
         }
     }
     self->count = left;
 }
 
-static int compare_hashes(const void *a, const void *b)
+static int compare_candidates(const void *a, const void *b, void *ud)
 {
-    const struct candidate *one = a;
-    const struct candidate *other = b;
-    return (one->hash > other->hash) - (one->hash < other->hash);
+    return span_compare(key_of(ud, a), key_of(ud, b));
 }
 
-/* Each later summary is asked for all candidates at once, so its Bloom filter is read in order. */
-static void choose_candidates(struct choice *self)
+/* Looking for later records is the costly part. End the selection after so many candidates. */
+static void limit_candidates(struct choice *self, uint64_t count)
 {
-    const struct summaries *of = self->stream->summaries;
+    struct selection *made = self->made;
+    uint64_t end = next_chosen(made, made->first, made->end);
+    for (; count != 0 && end < made->end; count--) {
+        end = next_chosen(made, end + 1, made->end);
+    }
     size_t left = 0;
-    self->query->work += self->count * self->lookups * KEY_WORK;
     for (size_t i = 0; i < self->count; i++) {
         self->candidates[left] = self->candidates[i];
-        left += draft_newest(&of->draft, key_of(self, &self->candidates[i]), &self->kept) == 0;
+        left += self->candidates[i].offset < end;
     }
     self->count = left;
-    sort_items(self->candidates, self->count, sizeof(*self->candidates), compare_hashes);
+    made->end = end;
+}
+
+/* Ask each later summary for all candidates at once, so that its pages are read in order. */
+static void check_candidates(struct choice *self)
+{
+    const struct summaries *of = self->stream->summaries;
+    if (self->count * self->lookups > LOOKUPS_MAX) {
+        limit_candidates(self, LOOKUPS_MAX / self->lookups + 1);
+    }
+    if (!self->are_sorted) {
+        qsort_r(self->candidates, self->count, sizeof(*self->candidates), compare_candidates, self);
+    }
+    drop_outdated(self, NULL);
     for (size_t i = of->count - 1; self->count != 0 && &of->items[i]->summary != self->summary;
          i--) {
         if (of->items[i]->summary.first < self->kept.end) {
             drop_outdated(self, &of->items[i]->summary);
         }
-    }
-    for (size_t i = 0; i < self->count; i++) {
-        choose(self->made, self->candidates[i].offset);
     }
     MEM_FREE(self->candidates);
     buf_release(&self->keys);
@@ -246,7 +290,7 @@ static void choose_among(struct choice *self, struct span text, bool is_whole)
          has && (is_whole ? span_equal : span_begins_with)(walk.key, text);
          has = summary_next(&walk)) {
         self->query->work += KEY_WORK;
-        if (self->query->last_count != 0) {
+        if (self->query->only_last) {
             choose_last_in_entry(self, &walk);
         } else if (may_match(self, walk.key)) {
             choose_all_in_entry(self, &walk);
@@ -283,31 +327,18 @@ static void choose_by_keys(struct choice *self)
     }
 }
 
-static uint64_t window_of(const struct choice *self)
-{
-    uint64_t wanted = self->query->last_count != 0 ? self->query->last_count : WINDOW_MAX;
-    return min_u64(min_u64(max_u64(wanted, WINDOW_MIN), WINDOW_MAX),
-                   LOOKUPS_MAX / self->lookups + 1);
-}
-
 static void choose_in_summary(struct choice *self)
 {
-    struct selection *made = self->made;
-    made->first = self->query->last_count != 0 ? made->first : self->summary->first;
-    choose_by_keys(self);
-    if (self->query->last_count == 0 || made->bits == NULL) {
-        return;
+    self->made->end = self->summary->end;
+    if (self->query->only_last) {
+        self->made->end = min_u64(self->made->end, self->kept.end);
+        self->are_sorted = true;
+        choose_by_keys(self);
+        check_candidates(self);
+    } else {
+        self->made->first = self->summary->first;
+        choose_by_keys(self);
     }
-    /* Looking for later records is the costly part. Do it only for the first few candidates. */
-    uint64_t end = next_chosen(made, made->first, made->end);
-    for (uint64_t left = window_of(self); left != 0 && end < made->end; left--) {
-        end = next_chosen(made, end + 1, made->end);
-    }
-    made->end = end;
-    MEM_FREE(made->bits);
-    self->checks_later = true;
-    choose_by_keys(self);
-    choose_candidates(self);
 }
 
 /* Some bytes with which all matching keys begin, also folded ones. */
@@ -322,12 +353,24 @@ static struct span common_start(const struct key_filter *filter)
     return span_make(text.data, min_u64(plain, SUMMARY_PLAIN_BYTES));
 }
 
-static void choose_in_draft(struct choice *self, const struct draft *draft)
+/* The index of the draft's first record from this offset on. */
+static size_t index_in(const struct draft *draft, uint64_t offset)
 {
     size_t at;
-    SEARCH_SORTED(at, draft->count, draft->first + draft->records[at].after < self->made->first);
-    size_t end = min_u64(at + window_of(self), draft->count);
-    self->made->end = end < draft->count ? draft->first + draft->records[end].after : draft->end;
+    SEARCH_SORTED(at, draft->count, draft->first + draft->records[at].after < offset);
+    return at;
+}
+
+/* Lengthen the selection by the next records of the draft. */
+static void choose_in_draft(struct choice *self, const struct draft *draft)
+{
+    struct selection *made = self->made;
+    size_t at = index_in(draft, made->end);
+    made->end = at + DRAFT_WINDOW < draft->count
+                    ? draft->first + draft->records[at + DRAFT_WINDOW].after
+                    : draft->end;
+    made->end = self->query->only_last ? min_u64(made->end, self->kept.end) : made->end;
+    size_t end = index_in(draft, made->end);
     struct span start = common_start(self->query->filter);
     for (; at < end; at++) {
         uint64_t offset = draft->first + draft->records[at].after;
@@ -338,37 +381,156 @@ static void choose_in_draft(struct choice *self, const struct draft *draft)
         }
         self->query->work += KEY_WORK;
         if (may_match(self, key) &&
-            (self->query->last_count == 0 || !has_later(self, key, offset + 1))) {
+            (!self->query->only_last || !has_later(self, key, offset + 1))) {
             choose(self->made, offset);
         }
     }
 }
 
-/* --- getting a selection --- */
+/* --- correcting a selection of last records --- */
 
-/* Empty the slot for the next selection. */
-static struct slot *slot_begin(struct stream *stream, uint64_t first, uint64_t end, bool is_all)
+/* The record `newer` was appended. `older` is the last record of its key in the selection's range;
+ * 0: there is none. */
+static void outdate(struct choice *self, uint64_t older, uint64_t newer)
 {
-    struct selections *all = stream->logd->selections;
-    struct slot *slot = &all->slots[all->next];
-    slot_release(slot);
-    slot->selection = (struct selection){
-        .stream = stream, .first = first, .end = end, .is_all = is_all, .is_exact = !is_all};
-    return slot;
+    if (older != 0 && selection_has(self->made, older)) {
+        unchoose(self->made, older);
+        (void) note_newer(self, newer);
+    }
 }
+
+static struct kept kept_between(const struct choice *self, uint64_t first, uint64_t end)
+{
+    return (struct kept){first, end, self->kept.removed};
+}
+
+/* The last kept record of a key in the selection's range; 0: none. */
+static uint64_t last_in_range(const struct choice *self, struct span key)
+{
+    struct kept range = kept_between(self, self->made->first, self->made->end);
+    if (self->summary == NULL) {
+        return draft_newest(&self->stream->summaries->draft, key, &range);
+    }
+    return summary_may_have(self->summary, summary_hash(key))
+               ? summary_newest(self->summary, key, &range)
+               : 0;
+}
+
+static void outdate_by_draft(struct choice *self, const struct draft *draft)
+{
+    struct kept added = kept_between(self, self->cached->as_of, self->kept.end);
+    for (size_t at = index_in(draft, added.first); at < draft->count; at++) {
+        uint64_t offset = draft->first + draft->records[at].after;
+        struct span key = draft_key(draft, draft->records[at].key);
+        if (draft_newest(draft, key, &added) == offset) {
+            outdate(self, last_in_range(self, key), offset);
+        }
+    }
+}
+
+static void outdate_by_summary(struct choice *self, struct summary *later)
+{
+    struct kept range = kept_between(self, self->made->first, self->made->end);
+    struct kept added = kept_between(self, self->cached->as_of, self->kept.end);
+    struct summary_finder finder;
+    struct summary_walk walk;
+    summary_finder_begin(&finder, self->summary, later->end - max_u64(later->first, added.first));
+    for (bool has = summary_seek(&walk, later, span_of("")); has; has = summary_next(&walk)) {
+        uint64_t newer = summary_last_offset(&walk, &added);
+        if (newer != 0) {
+            outdate(self, summary_finder_newest(&finder, walk.key, &range), newer);
+        }
+    }
+}
+
+/* May a removal have made an outdated record the last of its key again? Removals before the first
+ * kept record do not matter: no older record is left. */
+static bool has_lost_newer(const struct choice *self)
+{
+    const struct cached_selection *cached = self->cached;
+    uint64_t first = max_u64(cached->newer_first,
+                             offset_set_skip(self->kept.removed, self->stream->first_offset));
+    return first < cached->newer_end &&
+           offset_set_count(self->kept.removed, first, cached->newer_end) != 0 &&
+           removal_kept(self->stream, cached->newer_first, cached->newer_end) != cached->newer_kept;
+}
+
+/* Bring a cached selection of last records up to date. Returns false if a new one is needed, or
+ * is cheaper. */
+static bool correct(struct choice *self)
+{
+    struct summaries *of = self->stream->summaries;
+    uint64_t as_of = self->cached->as_of;
+    if (has_lost_newer(self)) {
+        return false;
+    }
+    if (as_of == self->kept.end || self->made->bits == NULL) {
+        return true;
+    }
+    size_t first = summaries_find(of, as_of);
+    uint64_t records = of->draft.count - index_in(&of->draft, as_of);
+    for (size_t i = first; i < of->count; i++) {
+        records += of->items[i]->summary.records;
+    }
+    if (records * KEY_WORK > self->cached->work || records > LOOKUPS_MAX) {
+        return false;
+    }
+    self->query->work += records * KEY_WORK;
+    for (size_t i = first; i < of->count; i++) {
+        outdate_by_summary(self, &of->items[i]->summary);
+    }
+    outdate_by_draft(self, &of->draft);
+    return true;
+}
+
+/* --- getting a selection --- */
 
 static void put_name(const struct choice *self, uint64_t number, struct buf *out)
 {
     const struct stream *stream = self->stream;
-    bool is_last = self->query->last_count != 0;
+    bool is_last = self->query->only_last;
     const uint64_t part[] = {number, self->key.size, is_last};
-    /* Which records are the last ones changes with the stream and with its summaries. */
-    const uint64_t state[] = {stream->term, stream->first_offset, self->kept.end,
-                              self->kept.removed->total, stream->summaries->fills};
+    const uint64_t state[] = {stream->term, stream->summaries->revelations};
     buf_append(out, span_make(part, sizeof(part)));
     buf_append(out, span_make(state, is_last ? sizeof(state) : 0));
     buf_append(out, self->key);
     buf_append(out, key_filter_text(self->query->filter));
+}
+
+static void choice_take(struct choice *self, struct cached_selection *cached)
+{
+    self->cached = cached;
+    self->made = cached != NULL ? &cached->selection : NULL;
+}
+
+/* Take a cached selection that has the query's start, or that can be lengthened to have it. */
+static void take_cached(struct choice *self, struct span name)
+{
+    struct selections *cache = self->stream->logd->selections;
+    uint64_t from = self->kept.first;
+    choice_take(self, selection_cache_find(cache, name, from, self->kept.end));
+    if (self->cached != NULL && self->summary != NULL && from == self->made->end) {
+        choice_take(self, NULL);
+    }
+    if (self->cached != NULL && self->query->only_last && !correct(self)) {
+        selection_cache_drop(cache, self->cached);
+        choice_take(self, NULL);
+    }
+}
+
+/* Take an empty selection at the query's start. */
+static void take_new(struct choice *self)
+{
+    const struct draft *draft = &self->stream->summaries->draft;
+    const struct summary *summary = self->summary;
+    uint64_t offsets = summary != NULL ? summary->end - summary->first : draft->end - draft->first;
+    uint64_t bytes = summary != NULL ? summary->record_bytes : draft->record_bytes;
+    choice_take(self, selection_cache_new(self->stream->logd->selections));
+    *self->made = (struct selection){.stream = self->stream,
+                                     .first = self->kept.first,
+                                     .end = self->kept.first,
+                                     .near = NEAR_BYTES / (bytes / offsets + 1) + 1,
+                                     .is_exact = true};
 }
 
 /* Select in the summary at this index, or in the draft. Returns NULL if a summary was broken. */
@@ -376,10 +538,8 @@ static const struct selection *select_at(struct summaries *of, size_t at, struct
                                          uint64_t from)
 {
     struct stream *stream = of->stream;
-    struct selections *all = stream->logd->selections;
     struct summary *summary = at < of->count ? &of->items[at]->summary : NULL;
     uint8_t room[SUMMARY_KEY_BYTES];
-    uint64_t work = query->work;
     uint64_t end = query->before != 0 ? query->before : stream_stable_offset(stream);
     LOCAL_BUF(name);
     struct choice self = {.stream = stream,
@@ -389,30 +549,39 @@ static const struct selection *select_at(struct summaries *of, size_t at, struct
                           .kept = {from, end, removal_hidden(stream)},
                           .lookups = of->count - at + 1};
     put_name(&self, summary != NULL ? of->items[at]->number : of->draft_number, &name);
-    for (const struct slot *old = all->slots; old < all->slots + SLOTS; old++) {
-        if (old->selection.first <= from && from < old->selection.end &&
-            span_equal(buf_span(&old->name), buf_span(&name))) {
-            return &old->selection;
-        }
+    take_cached(&self, buf_span(&name));
+    if (self.cached == NULL) {
+        take_new(&self);
     }
-    struct slot *slot =
-        slot_begin(stream, from, summary != NULL ? summary->end : of->draft.end, false);
-    uint64_t offsets = slot->selection.end - (summary != NULL ? summary->first : of->draft.first);
-    uint64_t bytes = summary != NULL ? summary->record_bytes : of->draft.record_bytes;
-    self.made = &slot->selection;
-    self.made->near = NEAR_BYTES / (bytes / offsets + 1) + 1;
-    if (summary != NULL) {
+    struct cached_selection *cached = self.cached;
+    uint64_t work = query->work;
+    if (from == self.made->end && summary != NULL) {
         choose_in_summary(&self);
-    } else {
+    } else if (from == self.made->end) {
         choose_in_draft(&self, &of->draft);
     }
-    loop_timer_ensure(stream->logd->loop, &all->timer, UNUSED_MS);
-    if (summary != NULL && (summary->is_broken || self.checks_later) && summaries_drop_broken(of)) {
+    cached->work += query->work - work;
+    if ((query->only_last || (summary != NULL && summary->is_broken)) &&
+        summaries_drop_broken(of)) {
+        selection_cache_drop(stream->logd->selections, cached);
         return NULL;
     }
-    buf_set(&slot->name, buf_span(&name));
-    all->next = (all->next + (query->work - work >= COSTLY_WORK)) % SLOTS;
+    if (query->only_last) {
+        cached->as_of = end;
+        cached->newer_kept = removal_kept(stream, cached->newer_first, cached->newer_end);
+        of->selected_end = max_u64(of->selected_end, end);
+    }
+    if (cached->work >= COSTLY_WORK) {
+        selection_cache_keep(stream->logd->selections, cached, buf_span(&name));
+    }
     return self.made;
+}
+
+static const struct selection *select_all(struct stream *stream, uint64_t first, uint64_t end)
+{
+    struct selection *made = &selection_cache_new(stream->logd->selections)->selection;
+    *made = (struct selection){.stream = stream, .first = first, .end = end, .is_all = true};
+    return made;
 }
 
 bool selection_can_help(const struct stream *stream)
@@ -423,8 +592,8 @@ bool selection_can_help(const struct stream *stream)
 static bool is_worth_it(struct stream *stream, const struct key_query *query, uint64_t from)
 {
     bool takes_all = query->key.size == 0 && key_filter_matches(query->filter, span_of(""));
-    return query->last_count != 0 || (!takes_all && (stream->next_offset - from > FEW_RECORDS ||
-                                                     tail_find(&stream->tail, from) == NULL));
+    return query->only_last || (!takes_all && (stream->next_offset - from > FEW_RECORDS ||
+                                               tail_find(&stream->tail, from) == NULL));
 }
 
 static int prepare(struct stream *stream, const struct key_query *query, uint64_t from)
@@ -442,7 +611,7 @@ int selection_get(struct stream *stream, struct key_query *query, uint64_t from,
     uint64_t gap_end = stream->next_offset;
     int error = 0;
     while (found == NULL && error == 0 && is_worth_it(stream, query, from)) {
-        error = query->last_count != 0 ? prepare(stream, query, from) : 0;
+        error = query->only_last ? prepare(stream, query, from) : 0;
         if (error != 0) {
             return error;
         }
@@ -459,9 +628,9 @@ int selection_get(struct stream *stream, struct key_query *query, uint64_t from,
             error = ERR_OVERLOADED;
         }
     }
-    if (found == NULL && query->last_count != 0) {
+    if (found == NULL && query->only_last) {
         return error;
     }
-    *ret_selection = found != NULL ? found : &slot_begin(stream, from, gap_end, true)->selection;
+    *ret_selection = found != NULL ? found : select_all(stream, from, gap_end);
     return 0;
 }

@@ -11,10 +11,10 @@ struct stream;
 struct key_query {
     struct span key;                 /* empty: any */
     const struct key_filter *filter; /* NULL: none */
-    uint32_t last_count; /* not 0: only the last record of each key; about so many are wanted */
-    bool fills_gaps;     /* otherwise all records of a gap are selected */
-    bool is_census;      /* it counts all keys, which is no reason to summarise each new record */
-    uint64_t work;       /* rises by the cost, in bytes of a scan */
+    bool only_last;                  /* only the last record of each key */
+    bool fills_gaps;                 /* otherwise all records of a gap are selected */
+    bool is_census; /* it counts all keys, which is no reason to summarise each new record */
+    uint64_t work;  /* rises by the cost, in bytes of a scan */
     uint64_t
         before; /* not 0: the last records as if the stream ended here; at most its stable offset */
 };
@@ -25,6 +25,7 @@ struct selection {
     uint64_t first;
     uint64_t end;
     uint64_t *bits; /* NULL: none is chosen, or with is_all, each one */
+    size_t words;   /* of `bits`; no later offset is chosen */
     uint64_t near;  /* reading past so many records is cheaper than another read */
     bool is_all;
     bool is_exact; /* all chosen records match */
@@ -42,6 +43,15 @@ int selection_get(struct stream *stream, struct key_query *query, uint64_t from,
 bool selection_has(const struct selection *self, uint64_t offset);
 /* The next chosen and kept offset from `from` on, or else `end`. */
 uint64_t selection_next(const struct selection *self, uint64_t from);
+/* The chosen and kept records of a range. */
+struct selection_count {
+    uint64_t records;
+    uint64_t first; /* 0: there is none */
+    uint64_t last;
+    uint64_t work; /* that it took to count them */
+};
+/* Count from `from` to before `end`, which is at most the selection's end. Not with `is_all`. */
+struct selection_count selection_count(const struct selection *self, uint64_t from, uint64_t end);
 /* Where a read that begins with this chosen offset should end. */
 uint64_t selection_read_end(const struct selection *self, uint64_t from);
 

@@ -409,7 +409,7 @@ int summaries_fill(struct summaries *self, uint64_t from, uint64_t end, uint64_t
     if (draft.end == from) {
         return error;
     }
-    self->fills++;
+    self->revelations += from < self->selected_end;
     ++*pool->fills;
     *work += draft_memory(&draft) + draft.key_count * FILL_KEY_WORK;
     *pool->read_bytes += draft.record_bytes;
@@ -563,6 +563,7 @@ void summaries_follow(struct stream *stream)
 {
     if (stream->summaries != NULL) {
         hash_destroy_all(&stream->summaries->lookups); /* hidden records may come back */
+        stream->summaries->revelations++;
     }
     struct summaries *self = stream->summaries;
     for (size_t i = self != NULL ? self->count : 0; i-- != 0;) {

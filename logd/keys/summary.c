@@ -14,6 +14,7 @@ enum {
     PAGE_WORDS = SUMMARY_CONTENT_BYTES / 8,
     WORD_KEYS = 4, /* so the Bloom filter errs for about 1 key in 200 */
     KEY_BITS = 5,
+    DENSE_ENTRIES = 3,   /* walking over so many costs as much as a lookup with the Bloom filter */
     ENTRY_BYTES_MAX = 8, /* with one offset, without the key */
 };
 
@@ -151,13 +152,23 @@ static struct span page_of(struct summary *self, size_t page)
     return span_make(data, data != NULL ? SUMMARY_CONTENT_BYTES : 0);
 }
 
+/* As pb_take_varint. The sizes in an entry nearly always have one byte. */
+static inline bool take_size(struct span *rest, uint64_t *ret_size)
+{
+    if (rest->size == 0 || rest->data[0] > INT8_MAX) {
+        return pb_take_varint(rest, ret_size);
+    }
+    *ret_size = rest->data[0];
+    *rest = span_after(*rest, 1);
+    return true;
+}
+
 /* Take the bytes in which an entry's key differs from the one before. */
-static bool take_key(struct span *rest, uint64_t *ret_shared, struct span *ret_own)
+static inline bool take_key(struct span *rest, uint64_t *ret_shared, struct span *ret_own)
 {
     uint64_t size;
-    if (rest->size == 0 || !pb_take_varint(rest, &size) || !pb_take_varint(rest, ret_shared) ||
-        size == 0 || size > rest->size || size > SUMMARY_KEY_BYTES ||
-        *ret_shared > SUMMARY_KEY_BYTES - size) {
+    if (rest->size == 0 || !take_size(rest, &size) || !take_size(rest, ret_shared) || size == 0 ||
+        size > rest->size || size > SUMMARY_KEY_BYTES || *ret_shared > SUMMARY_KEY_BYTES - size) {
         return false;
     }
     *ret_own = span_make(rest->data, size);
@@ -172,6 +183,13 @@ static int compare_first_key(struct summary *self, size_t page, struct span key)
     uint64_t shared;
     self->is_broken |= !take_key(&rest, &shared, &first);
     return span_compare(first, key);
+}
+
+bool summary_has_several(const struct summary_walk *self)
+{
+    struct span offsets = self->offsets;
+    uint64_t step;
+    return offsets.size > 1 && pb_take_varint(&offsets, &step) && offsets.size != 0;
 }
 
 bool summary_may_go_on(const struct summary_walk *self)
@@ -240,18 +258,23 @@ uint64_t summary_last_offset(struct summary_walk *self, const struct kept *kept)
     return last;
 }
 
-static bool seek_from(struct summary_walk *self, struct summary *summary, size_t page,
-                      struct span key)
+static bool walk_to(struct summary_walk *self, struct span key)
 {
-    self->summary = summary;
-    self->next_page = (uint32_t) page;
-    self->rest = (struct span){0};
     while (summary_next(self)) {
         if (span_compare(self->key, key) >= 0) {
             return true;
         }
     }
     return false;
+}
+
+static bool seek_from(struct summary_walk *self, struct summary *summary, size_t page,
+                      struct span key)
+{
+    self->summary = summary;
+    self->next_page = (uint32_t) page;
+    self->rest = (struct span){0};
+    return walk_to(self, key);
 }
 
 bool summary_seek(struct summary_walk *self, struct summary *summary, struct span key)
@@ -261,27 +284,14 @@ bool summary_seek(struct summary_walk *self, struct summary *summary, struct spa
     return seek_from(self, summary, page != 0 ? page - 1 : 0, key);
 }
 
-size_t summary_first_possible(struct summary *self, const struct candidate *items, size_t count)
-{
-    if (self->pages == self->key_pages) {
-        return self->pages != 0 ? 0 : count;
-    }
-    struct span page = {0};
-    uint32_t number = UINT32_MAX;
-    for (size_t i = 0; i < count; i++) {
-        struct mark mark = mark_of(self, items[i].hash);
-        page = mark.page == number ? page : page_of(self, mark.page);
-        number = mark.page;
-        if (page.size != 0 && (bytes_get_u64(page.data + mark.at) & mark.bits) == mark.bits) {
-            return i;
-        }
-    }
-    return count;
-}
-
 bool summary_may_have(struct summary *self, uint64_t hash)
 {
-    return summary_first_possible(self, &(struct candidate){.hash = hash}, 1) == 0;
+    if (self->pages == self->key_pages) {
+        return self->pages != 0;
+    }
+    struct mark mark = mark_of(self, hash);
+    struct span page = page_of(self, mark.page);
+    return page.size != 0 && (bytes_get_u64(page.data + mark.at) & mark.bits) == mark.bits;
 }
 
 uint64_t summary_newest(struct summary *self, struct span key, const struct kept *kept)
@@ -296,4 +306,42 @@ uint64_t summary_newest(struct summary *self, struct span key, const struct kept
         offset = summary_last_offset(&walk, kept);
     }
     return offset;
+}
+
+void summary_finder_begin(struct summary_finder *self, struct summary *summary, size_t count)
+{
+    self->summary = summary;
+    self->is_dense = count * DENSE_ENTRIES >= summary->records;
+    self->has_begun = self->has_ended = false;
+}
+
+/* Go on to the first entry that is not before the key. Returns false if there is none. */
+static bool finder_advance(struct summary_finder *self, struct span key)
+{
+    struct summary_walk *walk = &self->walk;
+    bool is_far =
+        !self->has_begun || (!self->is_dense && walk->next_page < self->summary->key_pages &&
+                             compare_first_key(self->summary, walk->next_page, key) < 0);
+    self->has_begun = true;
+    self->has_ended = !(is_far ? summary_seek(walk, self->summary, key) : walk_to(walk, key));
+    return !self->has_ended;
+}
+
+uint64_t summary_finder_newest(struct summary_finder *self, struct span key,
+                               const struct kept *kept)
+{
+    struct summary_walk *walk = &self->walk;
+    if (self->has_ended) {
+        return 0;
+    }
+    int order = self->has_begun ? span_compare(walk->key, key) : -1;
+    if (order < 0 && (self->is_dense || summary_may_have(self->summary, summary_hash(key))) &&
+        finder_advance(self, key)) {
+        order = span_compare(walk->key, key);
+    }
+    if (order != 0) {
+        return 0;
+    }
+    return summary_may_go_on(walk) ? summary_newest(self->summary, key, kept)
+                                   : summary_last_offset(walk, kept);
 }

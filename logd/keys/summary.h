@@ -77,20 +77,27 @@ bool summary_next(struct summary_walk *self);
 bool summary_next_offset(struct summary_walk *self);
 /* Take all offsets of the entry, and return the last kept one; 0: none. */
 uint64_t summary_last_offset(struct summary_walk *self, const struct kept *kept);
+/* Before its offsets are taken: has the entry more than one? */
+bool summary_has_several(const struct summary_walk *self);
 /* May the next entry have the same key? */
 bool summary_may_go_on(const struct summary_walk *self);
 
 bool summary_may_have(struct summary *self, uint64_t hash);
-/* A record, with its key in a buffer of the caller. */
-struct candidate {
-    uint64_t hash;
-    uint64_t offset;
-    uint32_t key_at;
-    uint32_t key_size;
-};
-/* The index of the first one whose key it may have, or `count`. It is fast if the hashes rise. */
-size_t summary_first_possible(struct summary *self, const struct candidate *items, size_t count);
 /* The offset of the key's last kept record; 0: none. */
 uint64_t summary_newest(struct summary *self, struct span key, const struct kept *kept);
+
+/* Looks up many different keys in rising order, so that each page is decoded about once. */
+struct summary_finder {
+    struct summary *summary;
+    bool is_dense; /* walking over all entries is cheaper than asking the Bloom filter */
+    bool has_begun;
+    bool has_ended;
+    struct summary_walk walk; /* at the first entry that is not before the last key found */
+};
+/* `count` is about how many keys will be looked up. */
+void summary_finder_begin(struct summary_finder *self, struct summary *summary, size_t count);
+/* As summary_newest. */
+uint64_t summary_finder_newest(struct summary_finder *self, struct span key,
+                               const struct kept *kept);
 
 #endif

@@ -170,10 +170,9 @@ static int scan_select(struct scan *self, uint64_t *ret_corrupt_last)
 {
     struct search *search = self->search;
     bool needs_last = search->last_per_key && self->index == NULL;
-    uint32_t wanted = search->scanned == 0 && !search->only_counts ? self->records_max : UINT32_MAX;
     struct key_query query = {.key = buf_span(&search->key),
                               .filter = search->filter,
-                              .last_count = needs_last ? wanted : 0,
+                              .only_last = needs_last,
                               .fills_gaps = true,
                               .before = needs_last && search->last_before != 0 ? self->end : 0,
                               .is_census = search->only_counts && search->filter == NULL};
@@ -185,12 +184,31 @@ static int scan_select(struct scan *self, uint64_t *ret_corrupt_last)
     return error;
 }
 
-/* Count the chosen record at the offset without reading it. Returns false if that is enough. */
+/* Count all chosen records from the offset on, and move past the selection. */
+static void count_selection(struct scan *self)
+{
+    struct search *search = self->search;
+    uint64_t end = min_u64(self->chosen->end, self->end);
+    struct selection_count count = selection_count(self->chosen, self->offset, end);
+    search->first_match = search->matches == 0 ? count.first : search->first_match;
+    search->last_match = count.last;
+    search->matches += count.records;
+    search->scanned += count.work;
+    self->offset = end;
+}
+
+/* Count the chosen record at the offset without reading it, and later ones if they need no check.
+ * Returns false if that is enough. */
 static bool count_chosen(struct scan *self)
 {
+    bool checks_index = self->search->last_per_key && self->index != NULL;
+    if (!checks_index && self->search->found == NULL) {
+        count_selection(self);
+        return true;
+    }
     uint64_t offset = self->offset++;
     self->search->scanned += COUNT_BYTES;
-    if (self->search->last_per_key && self->index != NULL && !is_last_at(self, offset)) {
+    if (checks_index && !is_last_at(self, offset)) {
         return true;
     }
     return count_match(self, offset);

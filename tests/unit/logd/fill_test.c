@@ -154,7 +154,8 @@ TEST_WITHIN(a_new_replica_gets_the_summaries_of_keys, 60)
     stream = wait_for_all(&trio, 1, count);
     ck_assert_uint_eq(summaries_end(stream), count + 1);
     ck_assert_int_eq(key_search_prepare(stream, 0), 0);
-    ck_assert_uint_eq(stream->summaries->fills, 0);
+    ck_assert_uint_eq(
+        *metrics_counter(stream->logd->options.metrics, "railgun_key_tables_built_total", ""), 0);
 }
 
 /* Read all records from this node's disk. Returns how many are lost. */

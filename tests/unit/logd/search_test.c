@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -18,6 +19,7 @@
 #include "logd/keys/key_table.h"
 #include "logd/keys/private.h"
 #include "logd/keys/summaries.h"
+#include "logd/readers/search.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
 
@@ -507,6 +509,138 @@ TEST_WITHIN(searches_find_what_a_scan_of_all_records_would, 120)
                     .counts = (bits & 8) != 0,
                     .records = (bits & 16) != 0 ? 300 : 0});
         }
+    }
+}
+
+/* --- repeated questions --- */
+
+enum { CHURN_KEYS = 6000, CHURN_STEPS = 400, CHURN_RECORDS = 150000 };
+
+struct churn {
+    struct prng prng;
+    unsigned records[CHURN_RECORDS]; /* the key of each offset; 0: removed */
+    uint64_t next;
+};
+
+static void churn_publish(struct churn *self, struct node *node, uint64_t count)
+{
+    LOCAL_BUF(batch);
+    for (; count != 0 && self->next < CHURN_RECORDS; count--) {
+        bool is_hot = prng_below(&self->prng, 4) == 0;
+        unsigned key = is_hot ? 7 : 1 + (unsigned) prng_below(&self->prng, CHURN_KEYS - 1);
+        self->records[self->next++] = key;
+        batch_append(&batch, span_of("x"), (struct span){0},
+                     span_of(STR_FORMAT(32, "%u.%u", key % 3, key)), (struct span){0});
+    }
+    if (batch.size != 0) {
+        publish_batch(node, NODE_STREAM, &batch);
+    }
+}
+
+static void churn_change(struct churn *self, struct node *node)
+{
+    struct stream *stream = node_stream(node, NODE_STREAM);
+    uint64_t first = stream->first_offset;
+    uint64_t event = prng_below(&self->prng, 12);
+    uint64_t few = prng_below(&self->prng, 20);
+    uint64_t at = event == 0   ? first + prng_below(&self->prng, self->next - first)
+                  : event == 1 ? self->next - 1 - few
+                               : first + few;
+    if (event <= 2) {
+        uint64_t last = min_u64(at + prng_below(&self->prng, 3), self->next - 1);
+        (void) node_remove(node, NODE_STREAM, at, last);
+        memset(self->records + at, 0, (last - at + 1) * sizeof(unsigned));
+    } else if (event == 3) {
+        node_purge(node, NODE_STREAM, at + 1);
+        memset(self->records, 0, (at + 1) * sizeof(unsigned));
+    } else if (event == 4 && few < 4) {
+        summaries_erase(stream);
+        node_run_until(node, is_tidy, stream->summaries);
+    } else if (event == 5) { /* the next records get no summary, as in a flood */
+        stream->summaries->is_asked = false;
+        stream->summaries->paused_until_ms = few < 10 ? UINT64_MAX : 0;
+    } else {
+        churn_publish(self, node, event == 6 ? few * 100 : few);
+    }
+}
+
+/* `residues` has a bit for each first word that the query's filter matches. */
+static void churn_check(const struct churn *self, struct node *node, struct query query,
+                        unsigned residues)
+{
+    bool is_seen[CHURN_KEYS] = {true};
+    struct found expected = {0};
+    query.from = max_u64(query.from, node_stream(node, NODE_STREAM)->first_offset);
+    for (uint64_t offset = self->next - 1; offset >= query.from; offset--) {
+        unsigned key = self->records[offset];
+        if (!is_seen[key] && (residues >> key % 3 & 1) != 0) {
+            is_seen[key] = query.last;
+            expected.count++;
+            expected.sum += query.counts ? 0 : offset;
+        }
+    }
+    struct found found = find_all(node, query);
+    ck_assert_uint_eq(found.count, expected.count);
+    ck_assert_uint_eq(found.sum, expected.sum);
+}
+
+TEST_WITHIN(repeated_questions_follow_publishes_removals_purges_and_erasures, 120)
+{
+    static struct churn churn = {.next = 1};
+    struct node node CLOSED_BY(node_end);
+    node_init(&node);
+    node.options.keys_bytes = 1 << 20; /* so drafts end early */
+    node_start(&node);
+    prng_init(&churn.prng, test_seed());
+    for (unsigned i = 0; i < 10; i++) {
+        churn_publish(&churn, &node, 1000);
+    }
+    for (unsigned step = 0; step < CHURN_STEPS; step++) {
+        churn_change(&churn, &node);
+        uint64_t from = prng_below(&churn.prng, churn.next);
+        churn_check(&churn, &node, (struct query){.last = true, .counts = true}, 7);
+        churn_check(&churn, &node, (struct query){.filter = "2.*,1.#", .counts = true}, 6);
+        if (prng_below(&churn.prng, 8) == 0) {
+            churn_check(&churn, &node, (struct query){.from = from, .last = true}, 7);
+            churn_check(&churn, &node, (struct query){.filter = "2.*,0.#,2.#", .last = true}, 5);
+        }
+    }
+}
+
+/* Count the matches in the whole stream. Returns the work that it took. */
+static uint64_t work_of_count(struct node *node, struct read_view read, uint64_t expected)
+{
+    struct stream *stream = node_stream(node, NODE_STREAM);
+    struct pick pick CLOSED_BY(pick_release) = {0};
+    struct search search CLOSED_BY(search_release) = {0};
+    uint64_t work = 0;
+    uint64_t corrupt_last;
+    read.count_matches = true;
+    ck_assert_ptr_null(search_init(&search, &read));
+    for (uint64_t at = stream->first_offset; at < stream->next_offset; search.scanned = 0) {
+        ck_assert_int_eq(search_run(&search, stream, &at, 1, 1, &pick, &corrupt_last), 0);
+        work += search.scanned;
+    }
+    ck_assert_uint_eq(search.matches, expected);
+    return work;
+}
+
+TEST_WITH(node, a_repeated_count_costs_what_has_changed)
+{
+    enum { KEYS = 40000 };
+    const struct read_view keys = {.last_per_key = true};
+    const struct read_view matches = {.filter = span_of("*.*")};
+    for (unsigned i = 0; i < KEYS; i += 1000) {
+        publish(node, NODE_STREAM, 1 + i, 1000, UINT_MAX);
+    }
+    uint64_t first_work =
+        min_u64(work_of_count(node, keys, KEYS), work_of_count(node, matches, KEYS));
+    for (uint64_t i = 1; i <= 5; i++) {
+        publish(node, NODE_STREAM, 20000, 1, UINT_MAX);
+        node_purge(node, NODE_STREAM, i + 1);
+        ck_assert_uint_eq(node_remove(node, NODE_STREAM, i * 7000, i * 7000), 1);
+        ck_assert_uint_lt(work_of_count(node, keys, KEYS - 2 * i), first_work / 50);
+        ck_assert_uint_lt(work_of_count(node, matches, KEYS - i), first_work / 50);
     }
 }
 
