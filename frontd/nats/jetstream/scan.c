@@ -14,9 +14,13 @@ static void scan_from(struct jet_call *call, uint64_t from)
 {
     LOCAL_BUF(body);
     char room[NAME_SIZE_MAX];
+    struct start_view start = {WITH(at, from != 0 ? AT(OFFSET) : AT(FIRST)), WITH(offset, from)};
+    if (call->scan.options.from_last) {
+        start = (struct start_view){WITH(at, AT(LAST_N)), WITH(offset, 1)};
+        call->scan.options.from_last = false;
+    }
     VIEW_WRITE(&body, read, WITH(stream, jet_place_of(call, call->scan.options.in_timers, room)),
-               WITH_MESSAGE(start, start, WITH(at, from != 0 ? AT(OFFSET) : AT(FIRST)),
-                            WITH(offset, from)));
+               .start_view = &start);
     buf_append(&body, buf_span(&call->scan.read));
     call->scan.page_from = from;
     if (call->scan.options.needs_no_right) {
@@ -112,8 +116,9 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
-void jet_scan_repeat(struct jet_call *call, uint64_t from)
+void jet_scan_repeat(struct jet_call *call, jet_done_fn *done, uint64_t from)
 {
+    call->scan.done = done;
     call->scan.end = call->scan.count = call->scan.last = 0;
     scan_from(call, from);
 }

@@ -13,6 +13,7 @@ typedef void jet_done_fn(struct jet_call *call, const struct gateway_answer *ans
 struct jet_scan_options {
     /* Which records: */
     uint64_t from;      /* 0: the first */
+    bool from_last;     /* the first page begins at the last match instead */
     struct span filter; /* borrowed only until the scan has begun */
     bool is_subject;    /* the filter is one matcher, even if it has a comma */
     bool in_timers;     /* it reads the stream's table of timers */
@@ -44,19 +45,19 @@ struct jet_scan {
     uint64_t last;      /* offset of the last one, unless `only_counts` */
     uint64_t end;       /* the stream's next offset */
     uint64_t page_from; /* where the latest page was asked for */
+    uint32_t pages;
     struct buf offsets; /* uint64_t for each record, if `keeps_offsets` */
     /* Only for scan.c: */
     jet_done_fn *done;
     struct buf read; /* Read without `start` */
-    uint32_t pages;
-    uint32_t laps; /* how often `end` has moved */
+    uint32_t laps;   /* how often `end` has moved */
 };
 
 /* `done` gets the last page, or the error. */
 void jet_scan(struct jet_call *call, jet_done_fn *done, struct jet_scan_options options);
 #define JET_SCAN(call, done, ...) jet_scan(call, done, (struct jet_scan_options){__VA_ARGS__})
 /* Begin the same scan again, at another offset. */
-void jet_scan_repeat(struct jet_call *call, uint64_t from);
+void jet_scan_repeat(struct jet_call *call, jet_done_fn *done, uint64_t from);
 /* Does the filter name only one subject? */
 bool jet_scan_is_by_key(const struct jet_scan_options *options);
 

@@ -1,6 +1,7 @@
 /* totals: a stream's num_subjects. Only a table knows it. For other streams logd counts, and a
- * request waits for that only a while. Owns the last results, which serve if it takes longer. Must
- * never let polling clients keep logd busy with a large stream. */
+ * request waits for that only a while. A repeated count is usually quick, because logd looks only
+ * at what has changed. Owns the last results, which serve if a count takes longer. Must never let
+ * polling clients keep logd busy with slow counts. */
 #include "frontd/nats/jetstream/private.h"
 
 #include "common/base/minmax.h"
@@ -11,10 +12,8 @@ enum {
     COUNT_MS = 10000, /* a count goes on after the request, for later ones */
     SMALL_RECORDS = 10000,
     SMALL_BYTES = 64 << 20,
-    BYTES_MAX = 1 << 30,  /* logd may have to read all of it, even from the object store */
-    PAGES_MAX = 8,        /* each takes a turn of logd; very many subjects need more, */
-    GIVEN_UP_MS = 600000, /* and are then left alone */
-    /* A stream that is not small rests so many times as long as it was counted, */
+    BYTES_MAX = 1 << 30, /* logd may have to read all of it, even from the object store */
+    /* After a slow count, a stream rests so many times as long as the count took, */
     REST_FACTOR = 50,
     OWED_MS_MAX = 2 * REST_FACTOR * WAIT_MS, /* but may owe so much rest */
 };
@@ -25,7 +24,8 @@ struct jet_totals {
         uint64_t subjects; /* 0: not known */
         uint64_t state;    /* of the stream when that count began */
         uint64_t rested_ms;
-        uint64_t next_ms; /* no count begins before: one may be running, or was given up */
+        uint64_t next_ms; /* no slow count begins before, because one may be running */
+        bool is_quick;    /* the last count took only one request to logd */
     } slots[SLOTS];
 };
 
@@ -41,6 +41,7 @@ struct counter {
     struct span info; /* the StreamInfo at its start */
     uint64_t began_ms;
     uint64_t pause_corr; /* of the request */
+    bool is_paced;       /* it was expected to be slow */
 };
 
 static const struct jet_job counter_job = {sizeof(struct counter), NULL};
@@ -77,16 +78,17 @@ static void counted(struct jet_call *counter, const struct gateway_answer *answe
     struct stream_info_view info = stream_info_view(count->info);
     struct total *self = total_of(jet, &info);
     const struct gateway_frame *pause = hash64_get(jet->client->asked, count->pause_corr);
-    if (!is_small(&info)) {
-        uint64_t took_ms = loop_now_ms(jet->frontd->loop) - count->began_ms;
+    uint64_t now_ms = loop_now_ms(jet->frontd->loop);
+    self->is_quick = answer->error == 0 && counter->scan.pages == 1;
+    if (count->is_paced) {
         self->next_ms = 0;
-        self->rested_ms += REST_FACTOR * took_ms;
         self->rested_ms -= min_u64(self->rested_ms, (uint64_t) REST_FACTOR * WAIT_MS);
     }
-    if (answer->error == 0 && read_ok_view(answer->body).next_offset < counter->scan.end) {
-        self->subjects = 0;
-        self->next_ms = loop_now_ms(jet->frontd->loop) + GIVEN_UP_MS;
-    } else if (answer->error == 0) {
+    if (!self->is_quick && !is_small(&info)) {
+        self->rested_ms =
+            max_u64(self->rested_ms, count->began_ms) + REST_FACTOR * (now_ms - count->began_ms);
+    }
+    if (answer->error == 0) {
         self->subjects = counter->scan.count;
         self->state = state_of(&info);
     }
@@ -98,11 +100,17 @@ static void counted(struct jet_call *counter, const struct gateway_answer *answe
     }
 }
 
+static bool is_paced(const struct total *self, const struct stream_info_view *info)
+{
+    return !self->is_quick && !is_small(info);
+}
+
 static bool is_due(const struct total *self, const struct stream_info_view *info, uint64_t now_ms)
 {
     return !info->has_keys && info->records != 0 && info->bytes <= BYTES_MAX &&
            self->state != state_of(info) &&
-           (is_small(info) || (self->next_ms <= now_ms && self->rested_ms <= now_ms + OWED_MS_MAX));
+           (!is_paced(self, info) ||
+            (self->next_ms <= now_ms && self->rested_ms <= now_ms + OWED_MS_MAX));
 }
 
 void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn *done)
@@ -118,7 +126,7 @@ void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn 
         done(call, &(struct gateway_answer){0});
         return;
     }
-    if (!is_small(&info)) { /* estimates, which stay if the client leaves before the end */
+    if (is_paced(self, &info)) { /* estimates, which stay if the client leaves before the end */
         self->next_ms = now_ms + COUNT_MS;
         self->rested_ms = max_u64(self->rested_ms, now_ms) + (uint64_t) REST_FACTOR * WAIT_MS;
     }
@@ -126,9 +134,10 @@ void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn 
     jet_pause(call, call->counts_until_ms - now_ms, done);
     buf_append(&counter->stream, buf_span(&call->stream));
     struct counter *count = jet_state(counter, &counter_job);
-    *count = (struct counter){jet_keep(counter, stream_info), now_ms, call->inner.pause.corr};
+    *count = (struct counter){jet_keep(counter, stream_info), now_ms, call->inner.pause.corr,
+                              is_paced(self, &info)};
     JET_SCAN(counter, counted, .is_last_per_key = true, .only_counts = true, .needs_no_right = true,
-             .pages_max = is_small(&info) ? 0 : PAGES_MAX, .until_ms = now_ms + COUNT_MS);
+             .until_ms = now_ms + COUNT_MS);
 }
 
 uint64_t jet_total_found(struct jet_call *call)
