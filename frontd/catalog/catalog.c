@@ -11,7 +11,6 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/search.h"
-#include "common/gateways/gateway_state.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
@@ -23,6 +22,8 @@
 #include "frontd/catalog/group_sets.h"
 #include "frontd/catalog/kinds.h"
 #include "frontd/catalog/observer.h"
+#include "frontd/catalog/sorted.h"
+#include "frontd/catalog/stream_entry.h"
 #include "frontd/catalog/subjects.h"
 
 struct stream {
@@ -297,43 +298,11 @@ static uint8_t *entry_own(struct span message, struct span path, struct span *re
     return bytes;
 }
 
-static int stream_read(struct span message, struct catalog_stream *ret_view)
-{
-    struct catalog_stream_view entry;
-    if (catalog_stream_view_read(message, &entry) != 0 || entry.name.size == 0 ||
-        entry.log_group == 0) {
-        return ERR_PROTOCOL;
-    }
-    struct view_list founders = entry.founders;
-    struct span first; /* it leads a new stream */
-    bool has_founder = view_next_bytes(&founders, &first);
-    *ret_view = (struct catalog_stream){
-        .namespace_ = entry.has_namespace_ ? entry.namespace_ : span_of(NAME_NAMESPACE),
-        .name = entry.name,
-        .log_group = entry.log_group,
-        .version = entry.version,
-        .created_us = entry.created_us,
-        .spec = entry.spec,
-        .message = message,
-        .origins = entry.origins,
-        .deleted_us = entry.deleted_us,
-        .home = has_founder ? catalog_replica_view(first).node : CLUSTER_FOUNDER,
-        .partitions = gateway_state_of(GATEWAY_STREAM, entry.spec).partitions,
-        /* The founders are the first replicas. If more were added later, `report` is set. */
-        .is_replicated = entry.report != 0 || entry.founders.count > 1,
-        .is_mirror = stream_spec_view(entry.spec).has_mirror,
-    };
-    /* After a repair, offsets are used again: for clients, it is another stream. */
-    struct span id =
-        entry.repair.size != 0 ? catalog_repair_view(entry.repair).sender_id : entry.stream_id;
-    return id.data != NULL && uuid_from_bytes(id, &ret_view->id) != 0 ? ERR_PROTOCOL : 0;
-}
-
 static int catalog_put_stream(struct catalog *self, struct span message)
 {
     struct catalog_stream view;
     uint8_t room[NAME_PATH_SIZE_MAX];
-    int result = stream_read(message, &view);
+    int result = stream_entry_read(message, &view);
     struct span path = result == 0 ? name_path(view.namespace_, view.name, room) : (struct span){0};
     if (path.size == 0) {
         return ERR_PROTOCOL;
@@ -359,7 +328,7 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     size_t group_count = stream->view.group_count;
     stream->bytes = entry_own(message, path, &stream->path);
     /* cannot fail: the same bytes were read above */
-    (void) stream_read(span_make(stream->bytes, message.size), &stream->view);
+    (void) stream_entry_read(span_make(stream->bytes, message.size), &stream->view);
     stream->view.group_count = group_count;
     stream->generation = self->generation;
     mem_free(old);
@@ -804,6 +773,23 @@ const struct catalog_stream *catalog_next_stream(struct catalog *self, struct sp
         found = stream_at(self, namespace_, at + 1);
     }
     return found != NULL && span_begins_with(found->view.name, prefix) ? &found->view : NULL;
+}
+
+struct catalog_places catalog_places(struct catalog *self, struct span namespace_,
+                                     struct span after)
+{
+    struct catalog_places places;
+    catalog_sort(self);
+    SEARCH_SORTED(places.end, hash_count(self->by_path),
+                  span_compare(self->sorted_streams[places.end]->view.namespace_, namespace_) <= 0);
+    SEARCH_SORTED(places.first, places.end,
+                  stream_compare(self->sorted_streams[places.first], namespace_, after) <= 0);
+    return places;
+}
+
+const struct catalog_stream *catalog_stream_at(const struct catalog *self, size_t place)
+{
+    return &self->sorted_streams[place]->view;
 }
 
 static const struct catalog_group *stream_next_group(struct stream *self, struct span after,

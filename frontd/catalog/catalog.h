@@ -30,6 +30,12 @@ struct catalog_stream {
     uint32_t partitions; /* of the Kafka topic that it may begin: see topic.h */
     bool is_replicated;  /* it has several replicas, one of which leads */
     bool is_mirror;      /* it stands for a mirror, and lists leave it out */
+    /* Parts of `spec` that are needed for all streams at once: */
+    bool is_timers;        /* it has `timers_of` */
+    bool belongs_to_queue; /* as in gateway_state.h */
+    bool claims_memory;    /* JetStream shows it with `storage: memory` */
+    uint32_t replicas;
+    uint64_t max_bytes;
     size_t group_count;
 };
 

@@ -20,6 +20,7 @@
 #include "frontd/rgp/list_items.h"
 #include "frontd/rgp/list_join.h"
 #include "frontd/rgp/list_marks.h"
+#include "frontd/rgp/list_usage.h"
 #include "frontd/rgp/lost_site.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
@@ -385,6 +386,13 @@ static void counts_answer(struct request *asker, struct span parts)
     session_answer(asker, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
 }
 
+static void usage_answer(struct request *asker, struct span parts)
+{
+    LOCAL_BUF(body);
+    list_usage_join(buf_span(&asker->keep), parts, &body);
+    session_answer(asker, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
+}
+
 static void counts_done(struct request *part, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
@@ -396,14 +404,15 @@ static void counts_done(struct request *part, enum bus_outcome outcome,
 
 /* Returns a frame result. */
 static int counts_ask(struct session *self, const struct frame_view *view,
-                      const struct list_items *items)
+                      const struct list_items *items,
+                      void (*answer)(struct request *asker, struct span parts))
 {
     struct to_logd *logd = self->frontd->logd;
     struct gathering *gathering = NULL;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS,
                                .meta = buf_span(items->counts)};
     int result = to_logd_has_room(logd) && reach_all(to_logd_reach(logd))
-                     ? gathering_begin(self, view, counts_answer, &gathering)
+                     ? gathering_begin(self, view, answer, &gathering)
                      : ERR_AGAIN;
     if (result != 0) {
         return result;
@@ -452,13 +461,29 @@ static int list_answer(struct session *self, const struct frame_view *view,
     list_topics_release(&items.topics);
     VIEW_WRITE(&body, list_ok, .may_be_old = self->wait.has_failed);
     if (list->counts && counts.size > 0 && to_logd_is_linked(frontd->logd)) {
-        return counts_ask(self, view, &items);
+        return counts_ask(self, view, &items, counts_answer);
     }
     if (list->details) {
         list_join(buf_span(&body), span_of(""), list->parts, &joined);
         buf_set(&body, buf_span(&joined));
     }
     list_marks_answer(self->marks, view->corr, &body);
+    session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
+    return 0;
+}
+
+/* Returns a frame result. */
+static int usage_ask(struct session *self, const struct frame_view *view, const Railgun__List *list)
+{
+    LOCAL_BUF(page);
+    LOCAL_BUF(counts);
+    LOCAL_BUF(body);
+    list_usage_begin(self, span_of_field(list->after), &counts, &page);
+    if (to_logd_is_linked(self->frontd->logd)) {
+        const struct list_items items = {.list = list, .out = &page, .counts = &counts};
+        return counts_ask(self, view, &items, usage_answer);
+    }
+    list_usage_join(buf_span(&page), span_of(""), &body);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
     return 0;
 }
@@ -472,7 +497,10 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
         return frame_refuse(self, view, ERR_BAD_REQUEST,
                             "kind: stream, group, exchange or namespace is needed");
     }
-    if ((list->details && list->has_known) || (list->sums && (!list->details || list->pushes))) {
+    bool is_usage =
+        list->sums && !list->details && session_is_marked(self, view->corr, SESSION_CORR_OWN);
+    if ((list->details && list->has_known) ||
+        (list->sums && !is_usage && (!list->details || list->pushes))) {
         return frame_refuse(
             self, view, ERR_BAD_REQUEST,
             "sums: only with details, and not with pushes; details: not with known");
@@ -516,5 +544,5 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
     if (problem != NULL) {
         return frame_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
-    return list_answer(self, view, list);
+    return (is_usage ? usage_ask : list_answer)(self, view, list);
 }

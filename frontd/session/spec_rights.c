@@ -52,7 +52,7 @@ bool spec_names_dead_of(struct span name, struct span queue)
 
 bool spec_is_dead_of_queue(const struct catalog_stream *stream)
 {
-    return stream != NULL && gateway_state_of(GATEWAY_STREAM, stream->spec).belongs_to_queue;
+    return stream != NULL && stream->belongs_to_queue;
 }
 
 bool spec_uses_dead(struct span queue, struct span spec)

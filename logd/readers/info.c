@@ -184,12 +184,17 @@ static void info_put_count(struct buf *item, struct logd *logd,
     if (stream == NULL || (is_any ? stream_is_deleted(stream) : stream_is_gone(stream))) {
         return;
     }
+    if (question->own) { /* asked for all streams at once, so it avoids the cost of a view */
+        pb_append_varint(item, LIST_ITEM__RECORDS, info_records(stream));
+        pb_append_varint(item, LIST_ITEM__BYTES, size_shown(stream));
+        if (stream_leads(stream)) {
+            pb_append_varint(item, LIST_ITEM__NEXT_OFFSET, stream->next_offset);
+        }
+        return;
+    }
     if (!stream_leads(stream)) {
         if (is_any) {
             pb_append_varint(item, LIST_ITEM__BYTES, size_for_quota(stream));
-        } else if (question->own) {
-            VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
-                       WITH(bytes, size_shown(stream)));
         } else if (question->details) {
             pb_append_varint(item, LIST_ITEM__REPLICAS_UP, 1);
         }

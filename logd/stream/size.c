@@ -306,6 +306,9 @@ static uint64_t estimate(struct stream *stream)
         size += scaled(run->size, kept, run->records);
         unknown += run->records == 0 ? kept : 0;
     }
+    if (unknown == 0) {
+        return size;
+    }
     uint64_t known = removal_kept(stream, 0, UINT64_MAX) - unknown;
     uint64_t most = trim_live_bytes(stream);
     return size + (known != 0 ? min_u64(scaled(size, unknown, known), most)

@@ -2,10 +2,10 @@
 #include "frontd/nats/jetstream/private.h"
 
 #include "common/access/users.h"
-#include "common/base/minmax.h"
 #include "common/gateways/jet_version.h"
 
-#include "frontd/catalog/peers.h"
+#include "frontd/catalog/sorted.h"
+#include "frontd/rgp/list_usage.h"
 #include "frontd/session/auth.h"
 
 struct jet_usage {
@@ -21,21 +21,23 @@ static const struct jet_job job = {sizeof(struct jet_usage), NULL};
 
 bool jet_stream_is_shown(const struct jet *jet, const struct catalog_stream *stream)
 {
-    return !stream->is_mirror && stream_spec_view(stream->spec).timers_of.size == 0 &&
-           auth_sees(jet->session, stream->name) && !jet_dead_is_hidden(jet, stream);
+    return !stream->is_mirror && !stream->is_timers && auth_sees(jet->session, stream->name) &&
+           !jet_dead_is_hidden(jet, stream);
 }
 
-static void usage_add(struct jet_call *call, const struct catalog_stream *stream, uint64_t bytes)
+/* Add all that the catalogue knows. */
+static void streams_add(const struct jet *jet, struct jet_usage *self)
 {
-    struct jet_usage *self = jet_state(call, &job);
-    struct stream_spec_view spec = stream_spec_view(stream->spec);
-    uint64_t replicas = max_u64(1, min_u64(spec.replicas, call->jet->frontd->peers->machine_count));
-    struct jet_space *space = jet_claims_memory(stream->spec) ? &self->memory : &self->file;
-    space->used += bytes * replicas;
-    if (jet_stream_is_shown(call->jet, stream)) {
-        space->reserved += spec.max_bytes * replicas;
-        self->streams++;
-        self->consumers += stream->group_count;
+    struct catalog *catalog = jet->frontd->catalog;
+    struct catalog_places places = catalog_places(catalog, jet->session->namespace_, span_of(""));
+    for (size_t at = places.first; at < places.end; at++) {
+        const struct catalog_stream *stream = catalog_stream_at(catalog, at);
+        if (jet_stream_is_shown(jet, stream)) {
+            struct jet_space *space = stream->claims_memory ? &self->memory : &self->file;
+            space->reserved += stream->max_bytes * list_usage_replicas(jet->frontd, stream);
+            self->streams++;
+            self->consumers += stream->group_count;
+        }
     }
 }
 
@@ -84,26 +86,28 @@ static jet_done_fn listed;
 static void list_after(struct jet_call *call, struct span name)
 {
     LOCAL_BUF(body);
-    VIEW_WRITE(&body, list, WITH(kind, RAILGUN__KIND__KIND_STREAM), .after = name, .counts = true);
-    jet_ask(call, 0, BODY(LIST), buf_span(&body), listed);
+    VIEW_WRITE(&body, list, WITH(kind, RAILGUN__KIND__KIND_STREAM), .after = name, .counts = true,
+               .sums = true);
+    jet_ask_own(call, BODY(LIST), buf_span(&body), listed);
 }
 
 static void listed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct span last = {0};
+    struct jet_usage *self = jet_state(call, &job);
     if (jet_has_failed(call, answer)) {
         return;
     }
-    VIEW_EACH (list_item, item, list_ok_view(answer->body).items) {
-        const struct catalog_stream *stream = jet_find_stream(call->jet, item.name);
-        if (stream != NULL) {
-            usage_add(call, stream, item.bytes);
-        }
-        last = item.name;
-    }
-    if (list_ok_view(answer->body).more && last.size != 0) {
-        list_after(call, last);
+    struct list_ok_view page = list_ok_view(answer->body);
+    struct span file = {0};
+    struct span memory = {0};
+    (void) view_next_bytes(&page.items, &file); /* a page always has both */
+    (void) view_next_bytes(&page.items, &memory);
+    self->file.used += list_item_view(file).bytes;
+    self->memory.used += list_item_view(memory).bytes;
+    if (page.more) {
+        list_after(call, list_item_view(file).name);
     } else {
+        streams_add(call->jet, self);
         account_answer(call);
     }
 }

@@ -239,21 +239,20 @@ static bool is_here(const struct catalog_stream *stream, uint64_t node)
 static void stream_count(struct census *self, const struct catalog_stream *stream,
                          const struct list_item_view *counts)
 {
-    struct stream_spec_view spec = stream_spec_view(stream->spec);
     struct census_sums *sums = &self->sums;
     struct span none = span_of("");
     const struct to_logd *logd = self->call->frontd->logd;
-    struct census_space *space = jet_claims_memory(stream->spec) ? &sums->memory : &sums->file;
+    struct census_space *space = stream->claims_memory ? &sums->memory : &sums->file;
     sums->streams++;
     sums->consumers += stream->group_count;
-    sums->replicated += spec.replicas > 1 ? 1 + stream->group_count : 0;
+    sums->replicated += stream->replicas > 1 ? 1 + stream->group_count : 0;
     sums->messages += counts->records;
     space->used += counts->bytes;
-    space->reserved += spec.max_bytes;
+    space->reserved += stream->max_bytes;
     if (!self->is_shown || !self->wish.streams) {
         return;
     }
-    if ((spec.replicas > 1 && to_logd_is_cut_off(logd)) ||
+    if ((stream->replicas > 1 && to_logd_is_cut_off(logd)) ||
         (!reach_is_partial(to_logd_reach(logd)) && !to_logd_reaches(logd, stream))) {
         sums->unavailable++;
         return;
