@@ -10,6 +10,7 @@ import dead_letters
 import made_up_chunks
 import plain_clients as plain
 import report
+import subjects
 from our_server import Railgun
 from processes import output_of
 from settings import Settings
@@ -126,6 +127,8 @@ ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]]
     "quiet-streams": ("turns of the journal with 1,000 quiet streams", (30, 300), quiet_streams),
     "deleted-streams": ("streams that were deleted for good", (2_800, 28_000), deleted_streams),
     "chunk-files": ("chunk files of 8 MiB, made up", (120_000, 1_200_000), many_chunk_files),
+    "subjects": ("subjects of a JetStream stream", subjects.SUBJECTS, subjects.many_subjects),
+    "account": ("streams of a JetStream account", subjects.STREAMS, subjects.many_streams),
     "keys": ("keys in a stream, after a restart", (600_000, 6_000_000), many_keys),
     "dead-letters": ("scattered dead letters", dead_letters.SIZES, dead_letters.measure),
 }
