@@ -27,8 +27,8 @@ def section(results: Results) -> Section:
 
 
 def on_one_node(settings: Settings) -> Section:
-    def steps(options: Options) -> list[Step]:
-        return [*stream_steps(options), Step(READ, "read", "s", options)]
+    def steps(options: Options, suffix: str = "") -> list[Step]:
+        return [*stream_steps(options, suffix), Step(READ + suffix, "read", "s", options)]
 
     ours = {"count": settings.records(12_000_000), "size": 100}
     theirs = {"count": settings.records(250_000), "size": 100}
@@ -38,6 +38,8 @@ def on_one_node(settings: Settings) -> Section:
                                     {"streams": settings.scaled(10_000)}}
     for row, options in variants.items():
         sides += our_sides(settings, [Step(f"{PUBLISH} {row}", "publish", "s", ours | options)])
+    sides += our_sides(settings, steps({"count": settings.records(900_000), "size": 1000},
+                                       ", 1,000 bytes"))
     return section(compare(settings, sides, lambda: [
         Side(peer_programs.valkey_name(), lambda: Valkey(settings),
              steps(theirs | {"pipeline": 512})),
