@@ -149,8 +149,8 @@ class Chain:
         """Restore to an empty node, and compare it with the model."""
         self.start(node)
         words = ("restore", "--from", self.store.url, "--key", str(self.key))
-        if self.random.random() < 0.3:
-            self.run(*words, node=node, name=self.random.choice(NAMES))
+        if self.random.random() < 0.3 and self.streams:  # a namespace without streams is refused
+            self.run(*words, node=node, name=self.random.choice(sorted(self.streams)))
         self.run(*words, node=node)
         for space in sorted({name[0] for name in NAMES}):
             listed = self.json("stream", "ls", node=node, name=(space, ""))
