@@ -48,10 +48,12 @@ static void on_results(void *ud, struct gateway_results *results)
 
 static void rig_begin(struct rig *rig)
 {
+    static const struct settings settings = {.publish_window_bytes = 4 << 20};
+    static struct frontd frontd = {.settings = &settings};
     static struct session session;
     struct gateway_client *client = MEM_NEW(struct gateway_client);
-    *client =
-        (struct gateway_client){.session = &session, .asked = hash64_new(), .is_working = true};
+    *client = (struct gateway_client){
+        .frontd = &frontd, .session = &session, .asked = hash64_new(), .is_working = true};
     list_init(&client->queue);
     *rig = (struct rig){client, .consumers = {client, .channels_above = 10, .channel_count = 3},
                         .consumer.of = &rig->consumers};
