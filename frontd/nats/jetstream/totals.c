@@ -25,7 +25,8 @@ struct jet_totals {
         uint64_t state;    /* of the stream when that count began */
         uint64_t rested_ms;
         uint64_t next_ms; /* no slow count begins before, because one may be running */
-        bool is_quick;    /* the last count took only one request to logd */
+        /* Counts are expected to be quick until then. 0: the last count took several requests. */
+        uint64_t quick_until_ms;
     } slots[SLOTS];
 };
 
@@ -79,14 +80,17 @@ static void counted(struct jet_call *counter, const struct gateway_answer *answe
     struct total *self = total_of(jet, &info);
     const struct gateway_frame *pause = hash64_get(jet->client->asked, count->pause_corr);
     uint64_t now_ms = loop_now_ms(jet->frontd->loop);
-    self->is_quick = answer->error == 0 && counter->scan.pages == 1;
+    bool is_quick = answer->error == 0 && counter->scan.pages == 1;
+    self->quick_until_ms = is_quick ? UINT64_MAX : 0;
     if (count->is_paced) {
         self->next_ms = 0;
         self->rested_ms -= min_u64(self->rested_ms, (uint64_t) REST_FACTOR * WAIT_MS);
     }
-    if (!self->is_quick && !is_small(&info)) {
+    if (!is_quick && !is_small(&info)) {
+        /* Counts that are not paced may run at the same time, so their rests are not added up. */
+        uint64_t from_ms = max_u64(count->is_paced ? self->rested_ms : 0, count->began_ms);
         self->rested_ms =
-            max_u64(self->rested_ms, count->began_ms) + REST_FACTOR * (now_ms - count->began_ms);
+            max_u64(self->rested_ms, from_ms + REST_FACTOR * (now_ms - count->began_ms));
     }
     if (answer->error == 0) {
         self->subjects = counter->scan.count;
@@ -100,16 +104,16 @@ static void counted(struct jet_call *counter, const struct gateway_answer *answe
     }
 }
 
-static bool is_paced(const struct total *self, const struct stream_info_view *info)
+static bool is_paced(const struct total *self, const struct stream_info_view *info, uint64_t now_ms)
 {
-    return !self->is_quick && !is_small(info);
+    return now_ms >= self->quick_until_ms && !is_small(info);
 }
 
 static bool is_due(const struct total *self, const struct stream_info_view *info, uint64_t now_ms)
 {
     return !info->has_keys && info->records != 0 && info->bytes <= BYTES_MAX &&
            self->state != state_of(info) &&
-           (!is_paced(self, info) ||
+           (!is_paced(self, info, now_ms) ||
             (self->next_ms <= now_ms && self->rested_ms <= now_ms + OWED_MS_MAX));
 }
 
@@ -126,7 +130,9 @@ void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn 
         done(call, &(struct gateway_answer){0});
         return;
     }
-    if (is_paced(self, &info)) { /* estimates, which stay if the client leaves before the end */
+    self->quick_until_ms = min_u64(self->quick_until_ms, now_ms + WAIT_MS); /* see counted */
+    if (is_paced(self, &info,
+                 now_ms)) { /* estimates, which stay if the client leaves before the end */
         self->next_ms = now_ms + COUNT_MS;
         self->rested_ms = max_u64(self->rested_ms, now_ms) + (uint64_t) REST_FACTOR * WAIT_MS;
     }
@@ -135,7 +141,7 @@ void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn 
     buf_append(&counter->stream, buf_span(&call->stream));
     struct counter *count = jet_state(counter, &counter_job);
     *count = (struct counter){jet_keep(counter, stream_info), now_ms, call->inner.pause.corr,
-                              is_paced(self, &info)};
+                              is_paced(self, &info, now_ms)};
     JET_SCAN(counter, counted, .is_last_per_key = true, .only_counts = true, .needs_no_right = true,
              .until_ms = now_ms + COUNT_MS);
 }
