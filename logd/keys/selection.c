@@ -525,7 +525,8 @@ static void take_new(struct choice *self)
     const struct summary *summary = self->summary;
     uint64_t offsets = summary != NULL ? summary->end - summary->first : draft->end - draft->first;
     uint64_t bytes = summary != NULL ? summary->record_bytes : draft->record_bytes;
-    choice_take(self, selection_cache_new(self->stream->logd->selections));
+    self->cached = selection_cache_new(self->stream->logd->selections);
+    self->made = &self->cached->selection;
     *self->made = (struct selection){.stream = self->stream,
                                      .first = self->kept.first,
                                      .end = self->kept.first,
