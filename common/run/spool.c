@@ -3,6 +3,7 @@
 #include "common/run/spool.h"
 
 #include <poll.h>
+#include <sched.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <time.h>
@@ -11,9 +12,10 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/thread.h"
 
-enum { FLUSH_US = 2000000, UNSHARE = 2 /* CLOSE_RANGE_UNSHARE */ };
+enum { FLUSH_US = 2000000, POLL_US = 200, UNSHARE = 2 /* CLOSE_RANGE_UNSHARE */ };
 
 struct waiter {
     struct job *job; /* NULL: it has ended */
@@ -138,6 +140,11 @@ int spool_run(struct spool *self, const struct spool_order *order)
     /* Wake the thread without the lock. Otherwise the thread would only wake to wait for it. */
     (void) pthread_mutex_unlock(&self->lock);
     (void) pthread_cond_broadcast(&self->changed);
+    /* A healthy write takes less time than waking this thread would, so poll for a moment. */
+    uint64_t poll_until_us = min_u64(end_us, clock_now_us() + POLL_US);
+    while (self->bytes != 0 && clock_now_us() < poll_until_us) {
+        (void) sched_yield(); /* cannot fail */
+    }
     (void) pthread_mutex_lock(&self->lock);
     const struct timespec end = {(time_t) (end_us / 1000000), (long) (end_us % 1000000 * 1000)};
     for (int error = 0; waiter.job != NULL && error == 0 && clock_now_us() < end_us;) {
