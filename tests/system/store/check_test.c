@@ -6,6 +6,7 @@
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/process.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -126,9 +127,14 @@ TEST_WITHIN(a_copy_of_the_data_stores_and_deletes_nothing, 120)
                                 "mkdir $D/store && $A store set dir:$D/store && $A pub logs hello "
                                 "&& $A store ship --wait"),
                      0);
-    (void) snprintf(line, sizeof(line), "rm -rf %s; cp -r $D/data/raftd %s",
-                    node_path(copy, "data/raftd", path), path);
+    /* A thread may still rename a temporary file after the signal was sent. */
+    (void) snprintf(
+        line, sizeof(line),
+        "rm -rf %s; tar -C $D/data --exclude='*.tmp' -c raftd | tar -C $(dirname %s) -x",
+        node_path(copy, "data/raftd", path), path);
+    node_signal(node, NODE_RAFTD, SIGSTOP);
     ck_assert_int_eq(node_shell(node, &said, line), 0);
+    node_signal(node, NODE_RAFTD, SIGCONT);
     node_set(copy, NODE_RAFTD, "store.look_every=100ms");
     node_start_all(copy);
     node_run(copy, NODE_TIERD);
