@@ -428,16 +428,16 @@ TEST_WITHIN(a_late_or_lost_copy_of_the_catalogue_does_not_bring_back_what_was_de
          "lose; rm $copy $copy.2; ends 1 restore; said 'is a guess'; is new $A read s");
 }
 
-/* A restore needs about 12 lists, however many objects there are. */
+/* A restore needs about 15 lists, however many objects there are. Work in the background adds
+ * several more at any time. One list for each of the 24 objects would exceed both bounds. */
 TEST_WITHIN(a_restore_lists_each_folder_once_and_names_an_object_that_is_cut_off, 300)
 {
-    play(
-        "",
-        "lists() { $A status --counters | awk '/railgun_store_lists_total/ { print $NF }'; }; "
-        "$A stream ensure s; for i in $(seq 12); do $A pub s $i; ship; done; "
-        "lose; rm -rf $S/r; truncate -s -1 $S/s/*/0000000000000002-*; "
-        "ends 1 restore; said 'has lost the records 2 to 2'; [ $(lists) -lt 20 ]; "
-        "before=$(lists); cmp <($A read s --from 3) <(seq 3 12); [ $(lists) -lt $((before + 6)) ]");
+    play("", "lists() { $A status --counters | awk '/railgun_store_lists_total/ { print $NF }'; }; "
+             "$A stream ensure s; for i in $(seq 24); do $A pub s $i; ship; done; "
+             "lose; rm -rf $S/r; truncate -s -1 $S/s/*/0000000000000002-*; "
+             "ends 1 restore; said 'has lost the records 2 to 2'; [ $(lists) -lt 30 ]; "
+             "before=$(lists); cmp <($A read s --from 3) <(seq 3 24); "
+             "[ $(lists) -lt $((before + 15)) ]");
 }
 
 TEST_WITHIN(a_restore_says_when_records_expire_at_once_and_can_keep_them, 300)
