@@ -131,8 +131,7 @@ def nats_subject(node: Node, name: str) -> Steps:
     yield f"stream set {name} --subjects new.{name}"
     client.send(f"PUB new.{name} _INBOX.a 0\r\n\r\n")
     yield ""
-    while client.line().startswith("INFO"):
-        pass
+    assert (line := client.line()).startswith("MSG _INBOX.a "), line
     assert '"seq":1' in (line := client.line()), line
 
 

@@ -75,7 +75,7 @@ def test_a_nats_client_gives_up_silently(node: Node) -> None:
     with node.hang_gateway():
         client.send("PUB $JS.API.STREAM.DELETE.jet _INBOX.api 0\r\n\r\n")
         wait_in_vain(client.socket, REQUEST_S + 0.1)
-    assert client.line().startswith("MSG _INBOX.api")
+    assert (line := client.line()).startswith("MSG _INBOX.api"), line
     assert json.loads(client.line())["error"]["code"] == 503
     assert Raw(node).request("$JS.API.STREAM.DELETE.jet")["success"]
 

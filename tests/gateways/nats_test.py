@@ -49,16 +49,22 @@ class Raw:
         """Send a request with JSON, and return its answer. The connection must be idle."""
         text = json.dumps(body or {})
         self.send(f"SUB _INBOX.api r\r\nPUB {subject} _INBOX.api {len(text)}\r\n{text}\r\n")
-        while (line := self.line()).startswith("INFO "):  # the list of nodes has changed
-            pass
-        assert line.startswith("MSG _INBOX.api r "), line
+        assert (line := self.line()).startswith("MSG _INBOX.api r "), line
         return json.loads(self.line())
 
     def line(self) -> str:
-        """Wait for a line. Pings are answered."""
-        while (line := self.file.readline()) == b"PING\r\n":
-            self.send("PONG\r\n")
+        """Wait for a line. Pings are answered. A new list of nodes may come at any time."""
+        while (line := self.file.readline()) == b"PING\r\n" or self.is_only_node_list(line):
+            if line == b"PING\r\n":
+                self.send("PONG\r\n")
         return line.decode()
+
+    def is_only_node_list(self, line: bytes) -> bool:
+        """Is the line an INFO that announces neither a shutdown nor another limit?"""
+        if not line.startswith(b"INFO {"):
+            return False
+        info = json.loads(line.removeprefix(b"INFO"))
+        return not info.get("ldm") and info["max_payload"] == self.info["max_payload"]
 
 
 def token_of(node: Node, name: str, *options: str) -> str:
