@@ -191,6 +191,8 @@ TEST_WITHIN(a_responder_starts_no_command_for_an_expired_request, 60)
     START(node, &reply, "reply", "a", "--exec", "cat >&2");
     ck_assert_int_eq(kill(reply.pid, SIGSTOP), 0);
     ck_assert_int_eq(NODE_CTL(node, &said, "req", "a", "expired", "-w", "500ms"), UNAVAILABLE);
+    /* The responder's view of the server's clock lags by the delay of one answer. */
+    ck_assert_int_eq(NODE_CTL(node, &said, "req", "a", "later", "-w", "1s"), UNAVAILABLE);
     ck_assert_int_eq(kill(reply.pid, SIGCONT), 0);
     ck_assert_int_eq(NODE_CTL(node, &said, "req", "a", "fresh", "-w", "30s"), OK);
     stop(&reply, SIGTERM);
