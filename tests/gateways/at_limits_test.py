@@ -183,22 +183,29 @@ def test_a_full_disk_frees_purged_records_in_files_that_streams_share(_: Node) -
         resize(shutil.disk_usage(disk).used + (20 << 20))  # the disk stays full
         return not shared[0].exists()
 
-    names = [f"q{number}" for number in range(8)]
+    # With so many streams, none has enough records for a file of its own.
+    names = [f"q{number}" for number in range(32)]
     with small_node() as node, Wire(node) as wire:
         disk = node.dir / "data/logd"
         resize(128 << 20)
+        marks: dict[str, bytes] = {}
         for name in names:
             wire.declare(name)
         wire.call(Confirm.Select())
         for name in cycle(names):
-            wire.send(message(name, os.urandom(NOISE_BYTES)))
+            noise = os.urandom(NOISE_BYTES)
+            marks.setdefault(name, noise[:16])  # noise is stored uncompressed
+            wire.send(message(name, noise))
             wire.read(Basic.Ack)
-            if shared := list(disk.glob("chunks/*.rgc")):
+            if shared := sorted(disk.glob("chunks/*.rgc")):
                 break
-        for name in names[:2]:
+        content = shared[0].read_bytes()
+        inside = [name for name in names if marks[name] in content]
+        assert len(inside) >= 4, inside
+        for name in inside[: (len(inside) + 3) // 4]:
             node.adminctl("stream", "purge", name, "--yes", name)
         wait_for(is_rewritten)
-        assert len(wire.call(Basic.Get(queue=names[2])).body) == NOISE_BYTES
+        assert len(wire.call(Basic.Get(queue=inside[-1])).body) == NOISE_BYTES
 
 
 def test_a_job_that_is_requeued_for_ever_leaves_the_working_room_to_others(_: Node) -> None:
