@@ -170,7 +170,8 @@ def test_positions_are_copied_while_a_server_is_down(new: Node) -> None:
             server.enter_context(nats_server("-n", str(i), "--cluster", routes[i], *common))
             for i, server in enumerate(servers)
         ]
-        wait_for(lambda: log.read_text().count("metadata leader") >= len(servers))
+        # A server that joins after the election may not log its leader.
+        wait_for(lambda: log.read_text().count("metadata leader") >= 2)
         old, copy = Peer(addresses[0]), Peer(new.address("nats"))
         config = {"name": "three", "subjects": ["three.>"], "num_replicas": 3}
         wait_for(lambda: "error" not in old.api("STREAM.CREATE.three", config))
