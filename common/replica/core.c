@@ -683,6 +683,12 @@ bool replica_applies_own(const struct replica *self)
     return self->core != NULL && self->core->applies_own;
 }
 
+bool replica_was_handed_over(const struct replica *self)
+{
+    return self->core != NULL && self->core->handed != 0 &&
+           self->core->handed == replica_term(self);
+}
+
 bool replica_is_transferring(const struct replica *self)
 {
     struct raft_status status;

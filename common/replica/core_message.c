@@ -167,6 +167,9 @@ int replica_set_receive(struct replica_set *self, raft_time now, struct span mes
     if (header.type == RAFT_MESSAGE_TIMEOUT_NOW && core->declines) {
         return 0;
     }
+    if (header.type == RAFT_MESSAGE_TIMEOUT_NOW) {
+        core->handed = header.term + 1;
+    }
     if (header.count != 0 && core->is_copying) {
         return 0; /* ignore new entries during a copy: they would replace the copied ones */
     }

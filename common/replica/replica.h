@@ -177,6 +177,8 @@ void replica_decline(struct replica *self, bool declines);
 uint64_t replica_confirm(struct replica *self);
 /* Inside apply: did this process propose the entry, as a member? */
 bool replica_applies_own(const struct replica *self);
+/* Has the previous leader asked this replica to lead in the current term? */
+bool replica_was_handed_over(const struct replica *self);
 /* Is a transfer under way? */
 bool replica_is_transferring(const struct replica *self);
 

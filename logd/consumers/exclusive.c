@@ -3,6 +3,7 @@
  * change of leader it waits a moment, because the members come back one by one. */
 
 #include "logd/consumers/body.h"
+#include "logd/stream/lead.h"
 
 /* How long a group without an active member waits: */
 enum {
@@ -19,13 +20,16 @@ void groups_exclusive_joined(struct groups *self, struct member *member,
     struct hosted *hosted = member->hosted;
     uint64_t now_ms = groups_now_ms(self);
     bool is_new_leader = self->leads_since_ms != 0 && now_ms < self->leads_since_ms + GATHER_MS;
+    /* frontd may have heard of this leader before it got the previous leader's announcement. */
+    bool is_planned = comeback->planned || (now_ms < self->leads_since_ms + HANDOVER_MS &&
+                                            stream_was_handed_over(self->stream));
     group_member_claim(&member->share, comeback->epoch,
-                       comeback->planned ? GROUP_CLAIM_ALWAYS : GROUP_CLAIM_TIES);
+                       is_planned ? GROUP_CLAIM_ALWAYS : GROUP_CLAIM_TIES);
     bool was_used = group_replicated(hosted->group)->epoch.epoch != 0;
     if (group_member_count(hosted->group) == hosted->away_count + 1 &&
         (comeback->encoded.size != 0 || (is_new_leader && was_used)) &&
         hosted->choose_at_ms <= now_ms) {
-        hosted->choose_at_ms = now_ms + (comeback->planned ? HANDOVER_MS : GATHER_MS);
+        hosted->choose_at_ms = now_ms + (is_planned ? HANDOVER_MS : GATHER_MS);
     }
 }
 

@@ -52,6 +52,11 @@ static bool must_wait_for(const struct groups *self, const struct hosted *hosted
         if (ranges_total(share->held) != 0 && (!has_waited || member_of(share)->away.noted == 0)) {
             return true;
         }
+        /* A member that does not know its new epoch cannot claim it at the next leader. */
+        if (group_member_is_chosen(hosted->group, share) && member_of(share)->link != NULL &&
+            (!group_member_is_active(hosted->group, share) || share->standing.tell_role)) {
+            return true;
+        }
     }
     return false;
 }

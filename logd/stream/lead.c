@@ -11,6 +11,11 @@ bool stream_leads(const struct stream *self)
     return !self->follows;
 }
 
+bool stream_was_handed_over(const struct stream *self)
+{
+    return self->replica != NULL && replica_was_handed_over(self->replica);
+}
+
 bool stream_reports(const struct stream *self)
 {
     return self->replica != NULL && (stream_leads(self) || replica_applies_own(self->replica));

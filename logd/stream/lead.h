@@ -14,6 +14,8 @@
 struct stream;
 
 bool stream_leads(const struct stream *self);
+/* Does this replica lead after a handover, and not after a failover? */
+bool stream_was_handed_over(const struct stream *self);
 /* Should this replica report what happens now, in events and counters? Each entry is reported by
  * the replica that has proposed it, and everything else by the leader. */
 bool stream_reports(const struct stream *self);

@@ -126,7 +126,7 @@ TEST_WITHIN(a_handover_keeps_the_active_consumer_and_a_failover_follows_the_prio
     for (int i = 0; i < SPARES; i++) {
         join(&spares[i], cluster.addresses[i], 1 + (uint32_t) i);
     }
-    for (int round = 0; round < 2; round++) {
+    for (int round = 0; round < 6; round++) {
         unsigned before = first.activations;
         int node = leader_of(&cluster) + 1;
         ck_assert_int_eq(

@@ -234,9 +234,13 @@ TEST(leadership_can_be_handed_over)
     unsigned leader = nodes_wait_leader(nodes);
     unsigned next = leader % 3 + 1;
     nodes_put(nodes, 5);
+    ck_assert(!replica_was_handed_over(nodes->node[leader].replica));
     ck_assert_int_eq(replica_transfer(nodes->node[leader].replica, nodes->node[next].id), 0);
     nodes_run(nodes, 100000); /* run for less than an election timeout */
     ck_assert_uint_eq(nodes_leader(nodes), next);
+    for (unsigned node = 1; node <= 3; node++) {
+        ck_assert(replica_was_handed_over(nodes->node[node].replica) == (node == next));
+    }
     nodes_free(&nodes);
 }
 
