@@ -13,6 +13,7 @@ enum { RETURN_MS = 10000, SHARED = 0, EXCLUSIVE = 1, KEYED = 2 };
 #define RANGE(field, from, to) WITH_MESSAGE(field, offset_range, .first = (from), .last = (to))
 
 static uint32_t mode;
+static uint32_t priority;
 static bool is_plain; /* the member sends no Extend.busy, so its Holder is not noted at once */
 
 static void ask(struct bus_link *link, uint64_t credit, struct comeback_view comeback)
@@ -22,7 +23,7 @@ static void ask(struct bus_link *link, uint64_t credit, struct comeback_view com
                .group = span_of("workers"), WITH_MESSAGE(spec, group_spec, WITH(mode, mode)),
                .takes_skips = true, .tells_busy = !is_plain, .credit_messages = credit,
                .credit_bytes = 100 * credit * FAKE_RECORD, .return_ms = RETURN_MS,
-               .comeback_view = &comeback);
+               .priority = priority, .comeback_view = &comeback);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, 1024, buf_span(&meta), true);
     fake.sent_seen = fake.sent_count;
@@ -231,4 +232,34 @@ TEST(a_consumer_that_has_missed_a_seek_does_not_keep_the_skipped_messages)
     group_seek(hosted->group, 3);
     aways_tell_seek(fake.stream.groups, hosted);
     ck_assert(!is_kept((struct comeback_view){.token = token, RANGE(held, 1, 3)}));
+}
+
+/* Is the consumer still active at a new leader, although its frontd knows of no handover, and a
+ * consumer with a higher priority has come back first? */
+static bool stays_active(bool was_handed_over)
+{
+    uint64_t token = begin(EXCLUSIVE);
+    fake_restart(fake.log_count);
+    fake.stream.was_handed_over = was_handed_over;
+    groups_lead(fake.stream.groups);
+    priority = 5;
+    ask(&talk_other, 3, (struct comeback_view){WITH(epoch, 0)});
+    priority = 0;
+    ask(&talk_front, 3, (struct comeback_view){.token = token, .epoch = 1});
+    fake_settle();
+    fake.now_ms += 5000;
+    fake_settle();
+    struct member *member = talk_member(&talk_front, 1);
+    ck_assert(!group_is_vacant(member->hosted->group));
+    return group_member_is_active(member->hosted->group, &member->share);
+}
+
+TEST(a_handover_keeps_the_active_consumer_also_if_its_announcement_comes_too_late)
+{
+    ck_assert(stays_active(true));
+}
+
+TEST(a_failover_activates_the_consumer_with_the_highest_priority)
+{
+    ck_assert(!stays_active(false));
 }

@@ -12,6 +12,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/stream/lead.h"
 #include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 #include "logd/consumers/finished.h"
@@ -189,6 +190,11 @@ bool stream_leads(const struct stream *self)
 {
     (void) self;
     return true;
+}
+
+bool stream_was_handed_over(const struct stream *self)
+{
+    return self->was_handed_over;
 }
 
 bool logd_expire_group(struct logd *self, struct stream *stream, uint64_t group_id,

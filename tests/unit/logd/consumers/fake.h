@@ -47,6 +47,7 @@ struct stream {
     unsigned reads;
     bool is_gone;
     bool is_on_hold;
+    bool was_handed_over;
     bool has_keys; /* the key of a record is "k.OFFSET.x" */
     bool is_away;  /* only the object store has the records, and does not answer */
 };

@@ -116,6 +116,12 @@ int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t 
     return 0;
 }
 
+bool replica_was_handed_over(const struct replica *self)
+{
+    (void) self;
+    return false;
+}
+
 bool replica_is_transferring(const struct replica *self)
 {
     return rig_log(self->group)->is_transferring;
