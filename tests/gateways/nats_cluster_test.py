@@ -144,7 +144,7 @@ def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:
         for port, host in ("22100", "127.0.0.2"), ("22200", "127.0.0.3"):
             options = ("--nats-port", "0", "--cluster-port", port, "--join", token)
             nodes.append(stack.enter_context(Node(*options, "--listen", host)))
-        wait_for(lambda: nodes[2].address("nats") in early.line())
+        wait_for(lambda: nodes[2].address("nats") in early.file.readline().decode())
         wait_for(lambda: all(len(Raw(node).info["connect_urls"]) == 2 for node in nodes))
         first.adminctl("cluster", "status", "--wait")
         wait_for(lambda: has_certificate_for(first, "127.0.0.3"))  # nats.py checks for that
