@@ -119,7 +119,7 @@ struct core { /* the Raft core of a member, and its other data */
     raft_time misses_since; /* core_room.c: a node with room is missing from the majority */
     raft_time missed_at;    /* when that was last seen; 0: it is over */
     raft_term led;          /* the last term in which it led */
-    raft_term handed;       /* the last term that a leader has offered to it */
+    raft_term handed;       /* see replica_was_handed_over: the term after the last transfer */
     bool applies_own;       /* see replica_applies_own */
     bool declines;          /* see replica_decline */
     uint64_t round;         /* see replica_confirm: the last round that has begun */

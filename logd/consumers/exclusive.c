@@ -20,7 +20,8 @@ void groups_exclusive_joined(struct groups *self, struct member *member,
     struct hosted *hosted = member->hosted;
     uint64_t now_ms = groups_now_ms(self);
     bool is_new_leader = self->leads_since_ms != 0 && now_ms < self->leads_since_ms + GATHER_MS;
-    /* frontd may have heard of this leader before it got the previous leader's announcement. */
+    /* The previous leader announces a handover, but frontd ignores an announcement that comes after
+     * the news of this leader. So a recent handover also counts without the announcement. */
     bool is_planned = comeback->planned || (now_ms < self->leads_since_ms + HANDOVER_MS &&
                                             stream_was_handed_over(self->stream));
     group_member_claim(&member->share, comeback->epoch,

@@ -144,6 +144,7 @@ def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:
         for port, host in ("22100", "127.0.0.2"), ("22200", "127.0.0.3"):
             options = ("--nats-port", "0", "--cluster-port", port, "--join", token)
             nodes.append(stack.enter_context(Node(*options, "--listen", host)))
+        # Raw.line would skip the INFO with the new list of nodes.
         wait_for(lambda: nodes[2].address("nats") in early.file.readline().decode())
         wait_for(lambda: all(len(Raw(node).info["connect_urls"]) == 2 for node in nodes))
         first.adminctl("cluster", "status", "--wait")
