@@ -59,8 +59,8 @@ static const struct conf_key logd_keys[] = {
         "Copy older records from the journal into compressed files. Earlier versions cannot read "
         "them."),
     KEY("history.journal", CONF_SIZE, options.seal_above, "1G", MIB(1), MIB(1 << 20),
-        "Size of the journal above which its older records are copied; at most a tenth of the "
-        "disk."),
+        "Size of the journal above which its older records are copied. A burst may take eight "
+        "times as much. Both are at most a tenth of the disk."),
     KEY("history.local", CONF_SIZE, options.local_bytes, "0", 0, MIB(1 << 20),
         "Size of these files above which they are deleted, oldest first, if the object store has "
         "their records; 0: half of the disk."),

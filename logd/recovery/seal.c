@@ -11,6 +11,7 @@
 #include "logd/chunk/job.h"
 #include "logd/chunk/stale.h"
 #include "logd/chunk/waste.h"
+#include "logd/recovery/backlog.h"
 #include "logd/recovery/database.h"
 #include "logd/recovery/join.h"
 #include "logd/recovery/plan.h"
@@ -29,8 +30,6 @@ enum {
     PAUSE_MS = 5000,              /* after an error */
     HURRIED_PAUSE_MS = 500,
     HURRY_SECONDS = 5,     /* after the last applied entry */
-    DISK_PARTS = 10,       /* the journal may take 1/10 of the disk */
-    EXTENT_PARTS = 16,     /* extents may take 1/16 of options.seal_above in memory */
     LEAST_BYTES = 1 << 20, /* with less room, copy nothing */
     SMALL_BYTES = 4 << 20, /* see least_reserve */
 };
@@ -76,7 +75,7 @@ struct sealer {
     uint64_t save;          /* of database_hurry, for which the job waits; 0: none */
     struct wheel_timer rest_timer;
     struct wheel_timer pace_timer; /* while it runs, the next job waits */
-    uint64_t behind_ms;            /* since when the journal has been far too large; 0: it is not */
+    struct backlog backlog;
 };
 
 static void on_surveyed(void *ud);
@@ -122,60 +121,9 @@ struct sealer *sealer_new(struct logd *logd)
 
 /* --- what is due --- */
 
-/* How much of a journal of this size may stay, if only the memory of its extents counts. If many
- * streams write small entries in turn, each entry has an extent that is nearly as large. */
-static uint64_t most_for_extents(const struct logd *logd, uint64_t bytes)
-{
-    uint64_t count = 0;
-    uint64_t count_max = logd->options.seal_above / EXTENT_PARTS / sizeof(struct extent);
-    STREAM_EACH (logd, stream) {
-        count += stream->extents.count;
-    }
-    return count > count_max ? bytes / count * count_max : bytes;
-}
-
-static uint64_t journal_goal(const struct logd *logd)
-{
-    return min_u64(fs_total_bytes(logd->options.data_dir) / DISK_PARTS, logd->options.seal_above);
-}
-
-/* The newest two files are never due, so the goal is not lower than they are. */
-static bool is_behind(const struct logd *logd)
-{
-    uint64_t first = journal_stats_read(logd->journal).first_seq;
-    uint64_t last = journal_durable_upto(logd->journal) >> 32;
-    return logd->options.seals && first + 1 < last &&
-           journal_file_bytes(logd->journal, first, last) >
-               2 * max_u64(journal_goal(logd), journal_file_bytes(logd->journal, last - 1, last));
-}
-
 uint64_t seal_behind_s(const struct logd *logd)
 {
-    const struct sealer *self = logd->sealer;
-    return self != NULL && self->behind_ms != 0 && is_behind(logd)
-               ? (loop_now_ms(logd->loop) - self->behind_ms) / 1000
-               : 0;
-}
-
-/* The journal should be released up to this position; 0: it is small enough. If the disk needs
- * room, only the file that is being written is kept. */
-static uint64_t due_position(const struct logd *logd)
-{
-    struct journal_stats stats = journal_stats_read(logd->journal);
-    uint64_t most = journal_goal(logd);
-    uint64_t last = journal_durable_upto(logd->journal) >> 32;
-    if (logd->needs_room) {
-        return last > stats.first_seq ? last << 32 : 0;
-    }
-    uint64_t seq = stats.first_seq;
-    uint64_t bytes = journal_file_bytes(logd->journal, seq, last);
-    most = seq + 1 < last ? min_u64(most, most_for_extents(logd, bytes)) : most;
-    while (bytes > most && seq + 1 < last) {
-        bytes -= journal_file_bytes(logd->journal, seq, seq);
-        seq++;
-    }
-    seq = max_u64(seq, journal_file_of(logd->release_before));
-    return seq > stats.first_seq ? seq << 32 : 0;
+    return logd->sealer != NULL ? backlog_behind_s(&logd->sealer->backlog, logd) : 0;
 }
 
 static int compare(const void *a, const void *b)
@@ -316,7 +264,7 @@ static void find_pins(struct sealer *self)
 static void find_due(struct sealer *self)
 {
     struct logd *logd = self->logd;
-    uint64_t position = due_position(logd);
+    uint64_t position = backlog_due_position(&self->backlog, logd);
     struct plan plan;
     STREAM_EACH (logd, stream) {
         uint64_t due = stream->ship.upto > stream->extents.first_offset ? UINT64_MAX : position;
@@ -440,8 +388,7 @@ static void on_join_due(void *ud)
 void sealer_look(struct sealer *self)
 {
     TURN_JOB("sealing");
-    uint64_t since_ms = self->behind_ms != 0 ? self->behind_ms : loop_now_ms(self->logd->loop);
-    self->behind_ms = is_behind(self->logd) ? since_ms : 0;
+    backlog_look(&self->backlog, self->logd);
     bool is_erasing = self->logd->release_before != 0 || stale_count(self->logd->chunks) != 0;
     if (self->logd->options.seals || is_erasing) {
         survey_note(self->survey);
@@ -462,7 +409,7 @@ uint64_t sealer_round(const struct sealer *self)
 
 bool sealer_waits(const struct sealer *self)
 {
-    return self->pause_until_ms != 0 || self->borrows;
+    return self->pause_until_ms != 0 || self->borrows || self->backlog.burst_room != 0;
 }
 
 /* --- reading --- */
@@ -764,7 +711,7 @@ static bool is_awaited(const struct sealer *self)
     }
     return logd->needs_room || logd->release_before != 0 ||
            fs_free_bytes(logd->dir_fd, &free_bytes) != 0 ||
-           free_bytes < chunks_reserve(logd->chunks) + 2 * journal_goal(logd);
+           free_bytes < chunks_reserve(logd->chunks) + 2 * backlog_journal_goal(logd);
 }
 
 /* A low priority is not enough: it counts neither for the disk nor against other services. */
@@ -789,7 +736,7 @@ static int start_job(struct sealer *self)
     }
     int error = self->destroys ? save_removals(self) : 0;
     if (error == 0) {
-        if (is_behind(self->logd)) {
+        if (backlog_is_behind(&self->backlog, self->logd)) {
             job_hurry(self->job);
         } else {
             pace_next_job(self);

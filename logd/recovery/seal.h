@@ -1,14 +1,10 @@
 /* seal: copies older records from the journal into chunks (logd/chunk), so that the journal can
  * release its files. Otherwise, streams with a few old records would keep them.
  *
- * When the journal is larger than options.seal_above, or than a tenth of the disk, its oldest files
- * are due, except the newest two. Each stream that has records there gets a chunk. The loop lists
- * the records, and workers read, compress and store them (chunk/job.h). If they meet damage, the
- * loop reads that file's records itself. Streams with many records get files of their own, others
- * share one. Then trim_extents decides what the journal may release.
- *
- * The oldest files are also due while the extents of all streams take too much memory. So are
- * the files for which an erasure waits.
+ * backlog.h says which files are due. Each stream that has records there gets a chunk. The loop
+ * lists the records, and workers read, compress and store them (chunk/job.h). If they meet damage,
+ * the loop reads that file's records itself. Streams with many records get files of their own,
+ * others share one. Then trim_extents decides what the journal may release.
  *
  * Removed records become blanks. Files with many of them are written again (chunk/waste.h), and so
  * are small chunks that follow each other (join.h).
@@ -32,13 +28,12 @@ void sealer_look(struct sealer *self);
 bool seal_is_hurried(const struct logd *logd);
 /* The number of the running round of copies; 0: nothing is being copied. */
 uint64_t sealer_round(const struct sealer *self);
-/* Must sealer_look be called again, because there was an error, or room is missing? */
+/* Must sealer_look be called again, because of an error, missing room or a burst? */
 bool sealer_waits(const struct sealer *self);
 /* Do a little, at the end of the loop's turn. Returns true if there is more to do at once. */
 bool sealer_turn(struct sealer *self);
 
-/* For how many seconds the journal has been more than twice as large as it should be; 0: it is not,
- * or nothing is sealed. */
+/* See backlog_behind_s. */
 uint64_t seal_behind_s(const struct logd *logd);
 
 #endif
