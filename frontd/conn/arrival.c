@@ -13,7 +13,7 @@
 
 enum { WAIT_MS_MIN = 50 }; /* a shorter wait does not count */
 
-static uint64_t unread_bytes(const struct conn *self)
+uint64_t conn_unread_bytes(const struct conn *self)
 {
     int bytes = 0;
     return ioctl(self->fd, FIONREAD, &bytes) == 0 && bytes > 0 ? (uint64_t) bytes : 0;
@@ -23,7 +23,7 @@ void conn_count_backlog(struct conn *self, uint64_t since_ms)
 {
     uint64_t now_ms = conn_now_ms(self);
     if (self->backlog.bytes == 0 && now_ms >= since_ms + WAIT_MS_MIN) {
-        self->backlog = (struct conn_backlog){unread_bytes(self), since_ms, now_ms};
+        self->backlog = (struct conn_backlog){conn_unread_bytes(self), since_ms, now_ms};
     }
 }
 
@@ -50,7 +50,8 @@ void conn_note_input(struct conn *self, size_t size)
     }
     self->input_since_ms = backlog->since_ms;
     /* With TLS, more than `size` bytes have left the socket. */
-    backlog->bytes = size < backlog->bytes ? min_u64(backlog->bytes - size, unread_bytes(self)) : 0;
+    backlog->bytes =
+        size < backlog->bytes ? min_u64(backlog->bytes - size, conn_unread_bytes(self)) : 0;
     conn_count_backlog(self, backlog->counted_ms);
 }
 

@@ -20,7 +20,6 @@
 enum {
     SILENT_SURPLUS_MS = 1000,
     WRITE_BYTES_MAX = 1 << 20, /* most bytes written per connection and turn */
-    FRAME_RATE_MIN = 1024,     /* lowest rate of an incomplete frame, in bytes per second */
     CLOSING_MS = 1000,
     BROKEN_MS = 5000, /* later, the peer may have sent the same requests by another connection */
     STALLED_MS = 2000,
@@ -77,6 +76,7 @@ struct conn *conn_new(struct conn_set *set, int fd, const struct conn_events *ev
     list_init(&self->of_stop);
     list_init(&self->of_handshakes);
     list_init(&self->of_strangers);
+    list_init(&self->claim.link);
     list_push_back(&set->all, &self->of_all);
     set->count++;
     self->opened_ms = conn_now_ms(self);
@@ -117,6 +117,7 @@ static void conn_drop_input(struct conn *self)
     self->partial_size = 0;
     self->partial_total = 0;
     self->protocol_bytes = 0;
+    budget_leave(self);
     conn_account(self);
 }
 
@@ -467,7 +468,7 @@ static bool conn_frame_is_slow(const struct conn *self, uint64_t now_ms)
         now_ms < self->partial_since_ms + self->set->options.frame_grace_ms) {
         return false;
     }
-    return self->partial_size < (now_ms - self->partial_since_ms) / 1000 * FRAME_RATE_MIN;
+    return self->partial_size < (now_ms - self->partial_since_ms) / 1000 * CONN_FRAME_RATE_MIN;
 }
 
 uint64_t conn_heard_ms(const struct conn *self)

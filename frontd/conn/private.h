@@ -1,5 +1,6 @@
 /* private: the inside of a connection, shared by conn.c (life cycle, output, deadlines), set.c
- * (all connections), read.c (input), arrival.c (its age) and encrypted.c (TLS). */
+ * (all connections), read.c (input), arrival.c (its age), budget.c (its memory) and encrypted.c
+ * (TLS). */
 #ifndef FRONTD_CONN_PRIVATE_H
 #define FRONTD_CONN_PRIVATE_H
 
@@ -10,6 +11,32 @@
 #include "frontd/conn/conn.h"
 #include "frontd/conn/gate.h"
 
+enum { CONN_FRAME_RATE_MIN = 1024 }; /* lowest rate of unfinished input, in bytes per second */
+
+/* See budget.h. */
+struct conn_budget {
+    struct list reading; /* the connections with much unfinished input are in one of these two */
+    struct list waiting;
+    uint64_t promised_bytes;  /* reserved, and not yet arrived */
+    uint64_t stuck_bytes;     /* what the waiting connections hold or have reserved */
+    struct conn *overdrawn;   /* may be NULL */
+    uint64_t overdrawn_from;  /* the unfinished input that this connection had before */
+    struct wheel_timer timer; /* fires while the line stands still */
+};
+
+/* The part of one connection in that budget. */
+struct conn_claim {
+    struct list link;
+    bool is_waiting;
+    uint64_t arrived; /* these two as in budget_ask */
+    uint64_t size;
+    uint64_t reserved;       /* the unfinished input may grow to this size */
+    uint64_t promised_bytes; /* these two are counted in the budget's sums */
+    uint64_t stuck_bytes;
+    uint64_t waits_since_ms;
+    uint64_t due_ms; /* without more input, the sender then counts as stalled */
+};
+
 struct conn_set {
     struct loop *loop;
     struct conn_options options;
@@ -17,6 +44,7 @@ struct conn_set {
     struct chunks *chunks;
     struct outq_pool *pool;
     uint64_t inbound_bytes; /* input in memory, all connections; updated by conn_account */
+    struct conn_budget budget;
     struct list all;
     size_t count;
     struct list dirty;   /* connections with output to write at the end of this turn */
@@ -87,6 +115,7 @@ struct conn {
     size_t partial_total;
     uint64_t partial_since_ms;
     uint64_t inbound_bytes; /* bytes of this connection in the set's inbound_bytes */
+    struct conn_claim claim;
 
     uint64_t opened_ms;
     uint64_t received_ms;    /* time of the last input */
@@ -154,8 +183,19 @@ void conn_take(struct conn *self, struct payload *chunk, struct span run);
 /* Nothing more can be read: the peer has ended its side (is_ended), or `result` is an error. */
 void conn_input_ended(struct conn *self, int result);
 
+/* --- budget.c --- */
+
+/* The connection's memory has changed: perhaps others can read on. */
+void budget_update(struct conn *self);
+/* The connection has no unfinished input any more. Call budget_update afterwards. */
+void budget_leave(struct conn *self);
+/* Called by the budget's timer. */
+void budget_look(struct wheel_timer *timer, void *ud);
+
 /* --- arrival.c --- */
 
+/* How much input is in the socket. */
+uint64_t conn_unread_bytes(const struct conn *self);
 /* The socket was not read since this time: note how much input has waited in it. */
 void conn_count_backlog(struct conn *self, uint64_t since_ms);
 /* The same for a new connection, which may have waited to be accepted. */

@@ -25,6 +25,7 @@ void conn_account(struct conn *self)
     }
     self->set->inbound_bytes += bytes - self->inbound_bytes;
     self->inbound_bytes = bytes;
+    budget_update(self);
 }
 
 /* How much to read at once. Read less when input memory is scarce. */

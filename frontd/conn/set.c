@@ -89,6 +89,9 @@ struct conn_set *conn_set_new(struct loop *loop, const struct conn_options *opti
     list_init(&self->dead);
     list_init(&self->handshakes);
     list_init(&self->strangers);
+    list_init(&self->budget.reading);
+    list_init(&self->budget.waiting);
+    wheel_timer_init(&self->budget.timer, budget_look, self);
     wheel_timer_init(&self->handshake_timer, conn_set_shake, self);
     wheel_timer_init(&self->resume_timer, set_resume_fire, self);
     wheel_timer_init(&self->write_timer, set_write_fire, self);
@@ -111,6 +114,7 @@ void conn_set_destroy(struct conn_set **self)
     wheel_cancel(loop_wheel(set->loop), &set->resume_timer);
     wheel_cancel(loop_wheel(set->loop), &set->write_timer);
     wheel_cancel(loop_wheel(set->loop), &set->handshake_timer);
+    wheel_cancel(loop_wheel(set->loop), &set->budget.timer);
     outq_pool_destroy(&set->pool);
     chunks_destroy(&set->chunks);
     mem_free(set);

@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/report.h"
 #include "common/run/log.h"
@@ -12,6 +13,7 @@
 #include "frontd/amqp/core/consumer.h"
 #include "frontd/amqp/core/topology.h"
 #include "frontd/amqp/relay/relays.h"
+#include "frontd/conn/budget.h"
 #include "frontd/conn/encrypted.h"
 #include "frontd/gateway/chains.h"
 #include "frontd/session/quotas.h"
@@ -22,7 +24,7 @@ enum {
     COMMANDS_PER_STEP = 256,
     FIRST_FRAME_MAX = 8192,
     UNREAD_BYTES_MAX = 64 << 20,
-    SMALL_INPUT_BYTES = 2 * AMQP_FRAME_MAX, /* so much is allowed even if memory is scarce */
+    INTERLEAVED_BYTES_MIN = 2 * AMQP_BODY_MAX, /* allowed even if limits.inbound_total is less */
     TICK_MS = 500,
     HANDSHAKE_MS = 10000,
     SILENT_HEARTBEATS = 3,
@@ -68,6 +70,7 @@ static void input_ended(void *ud)
 {
     struct amqp_client *self = ud;
     self->awaits_close_ok = false;
+    amqp_input_release(&self->input);
     advance(self, AMQP_ENDS_CHANNELS);
     gateway_wake(&self->gateway);
 }
@@ -135,8 +138,30 @@ static bool has_input_room(const struct amqp_client *self)
     const struct frontd *frontd = self->gateway.frontd;
     const struct settings *settings = frontd->settings;
     bool is_scarce = conn_set_inbound_bytes(frontd->conns) > settings->inbound_total_bytes_max / 4;
-    return self->command_bytes - self->tx_bytes <
-           (is_scarce ? AMQP_FRAME_MIN : settings->publish_window_bytes / 2);
+    return budget_waits_since_ms(self->gateway.conn) == UINT64_MAX &&
+           self->command_bytes - self->tx_bytes <
+               (is_scarce ? AMQP_FRAME_MIN : settings->publish_window_bytes / 2);
+}
+
+/* Only more input can free the memory of incomplete bodies and of open transactions. */
+static bool ask_budget(const struct amqp_client *self)
+{
+    uint64_t arrived = self->input.incomplete_bytes + self->tx_bytes;
+    return budget_ask(self->gateway.conn, arrived, arrived + self->input.missing_bytes);
+}
+
+/* A client that interleaves bodies cannot be slowed down: no body ends unless all are read. */
+static void limit_interleaving(struct amqp_client *self)
+{
+    uint64_t bytes_max =
+        max_u64(self->gateway.frontd->settings->inbound_total_bytes_max, INTERLEAVED_BYTES_MIN);
+    struct amqp_input *input = &self->input;
+    if (input->incomplete_bytes > bytes_max && input->code == AMQP_OK) {
+        input->code = AMQP_RESOURCE_ERROR;
+        input->cause = AMQP_BASIC_PUBLISH;
+        (void) str_format(input->problem, sizeof(input->problem),
+                          "the incomplete messages of this connection exceed limits.inbound_total");
+    }
 }
 
 static bool may_read(const struct amqp_client *self)
@@ -145,7 +170,7 @@ static bool may_read(const struct amqp_client *self)
         conn_want_room_below(self->gateway.conn, UNREAD_BYTES_MAX);
         return false;
     }
-    return list_is_empty(&self->call.frames) && has_input_room(self);
+    return list_is_empty(&self->call.frames) && has_input_room(self) && ask_budget(self);
 }
 
 /* Returns false if nothing was taken. */
@@ -160,7 +185,10 @@ static bool take_input(struct amqp_client *self, struct span *input)
         struct amqp_command *command = amqp_input_take(&self->input, input);
         if (command != NULL) {
             take_command(self, command);
-        } else if (self->input.code != AMQP_OK) {
+        }
+        limit_interleaving(self);
+        if (self->input.code != AMQP_OK) {
+            amqp_input_release(&self->input);
             amqp_close(self, self->input.code, self->input.cause, self->input.problem);
         }
     }
@@ -190,21 +218,14 @@ static bool client_step(void *ud, struct span *input)
 static void client_input(void *ud, struct span *input, struct payload *owner)
 {
     struct amqp_client *self = ud;
-    uint64_t before = self->input.incomplete_bytes + self->tx_bytes;
     (void) owner;
     if (conn_is_broken(self->gateway.conn)) {
         advance(self, AMQP_IS_MUTE);
     }
     (void) gateway_work(&self->gateway, input); /* if steps are left, it is woken */
-    /* Waiting frees the other memory, but not this. */
-    uint64_t unfinished = self->input.incomplete_bytes + self->tx_bytes;
-    if (!conn_keep_input(self->gateway.conn, self->command_bytes + self->input.incomplete_bytes) &&
-        unfinished > max_u64(before, SMALL_INPUT_BYTES)) {
-        self->input.code = AMQP_RESOURCE_ERROR;
-        amqp_input_release(&self->input);
-        amqp_close(self, AMQP_RESOURCE_ERROR, 0,
-                   "too much is being received at once: see limits.inbound_total");
-    }
+    /* may_read enforces the limit */
+    (void) conn_keep_input(self->gateway.conn, self->command_bytes + self->input.incomplete_bytes);
+    (void) ask_budget(self);
 }
 
 static void client_frame(void *ud, const struct gateway_answer *frame)
@@ -236,14 +257,20 @@ static void client_room(void *ud)
 
 /* --- time --- */
 
+static bool is_late(const struct amqp_client *self, uint64_t since_ms)
+{
+    return since_ms != UINT64_MAX && amqp_now_ms(self) >= since_ms + BLOCKED_AFTER_MS;
+}
+
 static void tell_blocked(struct amqp_client *self, uint64_t oldest_ms)
 {
     int trouble = amqp_sender_trouble(self->sender);
-    bool is_late = oldest_ms != UINT64_MAX && amqp_now_ms(self) >= oldest_ms + BLOCKED_AFTER_MS;
+    bool lacks_memory = is_late(self, budget_waits_since_ms(self->gateway.conn));
     const char *reason = trouble == ERR_STORAGE_FULL ? "low on disk"
                          : trouble == ERR_QUOTA ? "at the quota of bytes, or at the limit of timers"
                          : trouble == ERR_READ_ONLY ? "a queue is frozen, or a mirror's copy"
-                         : is_late                  ? "publishes wait for a majority or a quota"
+                         : is_late(self, oldest_ms) ? "publishes wait for a majority or a quota"
+                         : lacks_memory             ? "low on memory: see limits.inbound_total"
                                                     : NULL;
     if (self->is_blocked == (reason != NULL)) {
         return;

@@ -67,6 +67,7 @@ static struct amqp_command *complete(struct amqp_input *self, struct amqp_comman
     }
     message->body = span_after(content, command->header_size);
     self->incomplete_bytes -= command->bytes.size;
+    self->missing_bytes -= command->body_missing;
     return hash64_remove(self->incomplete, command->channel_number);
 }
 
@@ -96,6 +97,7 @@ static struct amqp_command *take_content(struct amqp_input *self, struct amqp_co
         }
         command->header_size = payload.size;
         command->body_missing = command->body_size = amqp_read_number(&reader, 8);
+        self->missing_bytes += command->body_missing;
     } else if (type != AMQP_FRAME_BODY) {
         return refuse(self, AMQP_UNEXPECTED_FRAME, command->id,
                       "expected content body, got non content body frame instead");
@@ -103,6 +105,7 @@ static struct amqp_command *take_content(struct amqp_input *self, struct amqp_co
         return refuse(self, AMQP_FRAME_ERROR, command->id, "the body is larger than announced");
     } else {
         command->body_missing -= payload.size;
+        self->missing_bytes -= payload.size;
     }
     if (payload.size != 0 && buf_try_reserve(&command->bytes, payload.size) == NULL) {
         return refuse(self, AMQP_RESOURCE_ERROR, command->id, "no memory for the message");
@@ -201,5 +204,5 @@ void amqp_input_release(struct amqp_input *self)
     }
     hash64_destroy(&self->incomplete);
     buf_erase(&self->partial);
-    self->incomplete_bytes = 0;
+    self->incomplete_bytes = self->missing_bytes = 0;
 }

@@ -48,6 +48,7 @@ struct amqp_input {
     struct buf partial;        /* the start of a frame */
     struct hash64 *incomplete; /* publishes, by channel */
     uint64_t incomplete_bytes;
+    uint64_t missing_bytes; /* of their bodies, as far as those are announced */
     /* After a violation of the protocol, all input is dropped. */
     enum amqp_code code;
     uint32_t cause; /* a method, or 0 */

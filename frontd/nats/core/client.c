@@ -17,6 +17,7 @@
 #include "common/wire/client.view.h"
 
 #include "frontd/catalog/peers.h"
+#include "frontd/conn/budget.h"
 #include "frontd/conn/encrypted.h"
 #include "frontd/conn/listener.h"
 #include "frontd/login/certificate.h"
@@ -277,6 +278,8 @@ static void client_tick(struct wheel_timer *timer, void *ud)
     if (!self->has_connected) {
         conn_fail(self->gateway.conn, self->gateway.is_waiting ? ERR_NO_QUORUM : ERR_HELLO_REQUIRED,
                   NULL);
+    } else if (budget_waits_since_ms(self->gateway.conn) != UINT64_MAX) {
+        self->pings = 0; /* its PONG may be unread */
     } else if (self->pings++ > NATS_PINGS_MAX) {
         conn_fail(self->gateway.conn, ERR_HEARTBEAT_LOST, NULL);
     } else if (self->pings > 1) {
@@ -372,6 +375,13 @@ static size_t take_command(struct nats_client *self, struct span *input)
     return 0;
 }
 
+static bool ask_budget(const struct nats_client *self)
+{
+    size_t arrived = self->gateway.partial.size;
+    bool is_unfinished = arrived != 0 && self->needed > arrived;
+    return budget_ask(self->gateway.conn, arrived, is_unfinished ? self->needed : 0);
+}
+
 /* Take a command. Returns false if it waits, or needs more than has arrived. */
 static bool take_input(struct nats_client *self, struct span *input)
 {
@@ -387,6 +397,9 @@ static bool take_input(struct nats_client *self, struct span *input)
     size_t added = 0;
     if (self->needed > partial->size) {
         size_t missing = self->needed - partial->size;
+        if (!ask_budget(self)) {
+            return false;
+        }
         added = gateway_keep_input(&self->gateway, input, max_u64(missing, PIECE_BYTES_MIN));
         if (added < missing) {
             return false;
@@ -401,6 +414,7 @@ static bool take_input(struct nats_client *self, struct span *input)
         rest.size = 0;
     }
     buf_consume(partial, partial->size - rest.size);
+    (void) ask_budget(self); /* the next command must queue up again */
     if (partial->size == 0 && partial->capacity > KEPT_BYTES_MAX) {
         buf_release(partial);
     }
@@ -440,9 +454,9 @@ void nats_take_input(struct nats_client *self, struct span *input)
     struct gateway_client *gateway = &self->gateway;
     bool waits = !gateway_work(gateway, input) || gateway->queued_bytes != 0 ||
                  (gateway->has_begun && gateway->partial.size != 0 && self->needed == 0);
-    if (!conn_keep_input(gateway->conn, gateway->queued_bytes + gateway->partial.size)) {
-        conn_fail(gateway->conn, ERR_OVERLOADED, "too much is being received at once");
-    }
+    /* take_input enforces the limit */
+    (void) conn_keep_input(gateway->conn, gateway->queued_bytes + gateway->partial.size);
+    (void) ask_budget(self);
     if (self->is_ended && !self->is_done && !waits &&
         (self->jet == NULL || (!jet_is_busy(self->jet) && !jet_holds_acks(self->jet)))) {
         self->is_done = true;
