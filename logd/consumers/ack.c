@@ -169,6 +169,23 @@ static void ack_walk(struct groups *self, struct member *member, const struct ac
     }
 }
 
+/* Note whether a queue's consumer has room beyond its credit (precedence.h). The credit for a
+ * requeued message follows the Ack, and a lower priority must not get that message meanwhile. */
+static void room_take(struct member *member, const struct ack_view *ack)
+{
+    struct group_precedence *precedence = &member->share.precedence;
+    VIEW_EACH (nack, nack, ack->nacks) {
+        if (!nack.reject && !nack.no_count) {
+            precedence->expects_credit = true;
+            precedence->patience_ms = 0;
+        }
+    }
+    if (ack->has_queued_pulls) {
+        precedence->has_more_room = ack->queued_pulls != 0;
+        precedence->expects_credit = false;
+    }
+}
+
 static void counts_take(struct member *member, const struct ack_view *ack)
 {
     group_uncount(member->hosted->group, min_u64(ack->unsent, member->share.delivered));
@@ -232,6 +249,9 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     ack_walk(self, member, &ack, message->is_request);
     if (member_has_rule(member, RULE_NUMBERS_DELIVERIES)) {
         counts_take(member, &ack);
+    }
+    if (group_replicated(member->hosted->group)->limits.is_queue) {
+        room_take(member, &ack);
     }
     group_blame(member->hosted->group, (struct span){0}, (struct span){0});
     group_check_distance(member->hosted->group);

@@ -111,6 +111,9 @@ static void attach_accept(struct groups *self, struct attach *attach, struct hos
     queue_joined(member, &attach->ask);
     group_grant(hosted->group, &member->share, attach->ask.credit_messages,
                 attach->ask.credit_bytes);
+    /* A new consumer's credit follows. One that returns has yet to say how much room it has. */
+    member->share.precedence =
+        (struct group_precedence){.is_exempt = attach->ask.passive, .expects_credit = true};
     hosted->spec_revision = max_u64(hosted->spec_revision, attach->ask.revision);
     struct group_numbers numbers = group_numbers(hosted->group);
     const struct group_state *state = group_replicated(hosted->group);

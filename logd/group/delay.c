@@ -128,6 +128,9 @@ uint64_t group_next_ms(struct group *self)
             min_u64(at_ms, self->now_ms + group_bucket_wait_ms(
                                               self->bucket, self->state.limits.rate, self->now_ms));
     }
+    if (self->patience_ms > self->now_ms) {
+        at_ms = min_u64(at_ms, self->patience_ms);
+    }
     return group_scans(self) ? min_u64(at_ms, keys_next_ms(self)) : at_ms;
 }
 

@@ -73,7 +73,7 @@ void exclusive_join(struct group *self, struct group_member *member)
 void group_member_set_standing(struct group *self, struct group_member *member, uint32_t priority,
                                struct span name)
 {
-    (void) self;
+    self->has_precedence |= priority != 0 && self->state.limits.is_queue;
     member->standing.priority = priority;
     member->standing.name = name;
 }

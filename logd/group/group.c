@@ -244,6 +244,7 @@ void group_leave(struct group *self, struct group_member *member, bool is_lost)
     list_remove(&member->node);
     self->member_count--;
     self->counts_delayed &= self->member_count != 0;
+    self->has_precedence &= self->member_count != 0;
     exclusive_leave(self, member);
     if (self->priorities != NULL && self->ready_count == 0) {
         priorities_forget_goal(self);
@@ -269,6 +270,7 @@ void group_grant(struct group *self, struct group_member *member, uint64_t messa
     member->credit_bytes = member->credit_bytes > bytes_max - bytes_more
                                ? bytes_max
                                : member->credit_bytes + bytes_more;
+    member->precedence.expects_credit &= messages == 0;
     exclusive_granted(member);
     group_member_changed(self, member);
 }
@@ -277,6 +279,7 @@ void group_end_credit(struct group *self, struct group_member *member)
 {
     member->credit_messages = 0;
     member->credit_bytes = 0;
+    member->precedence.expects_credit = false;
     group_member_changed(self, member);
 }
 
@@ -350,8 +353,11 @@ struct group_member *group_member_next(const struct group *self, const struct gr
 /* --- delivery --- */
 
 /* Choose the next member in turn, if possible another one than `avoid`. */
-static struct group_member *group_choose(const struct group *self, uint64_t avoid)
+static struct group_member *group_choose(struct group *self, uint64_t avoid)
 {
+    if (self->has_precedence) {
+        return precedence_choose(self);
+    }
     struct group_member *first = NULL;
     LIST_EACH (struct group_member, member, &self->ready_members, ready) {
         if ((member->number & GROUP_AVOID_MASK) != avoid) {
@@ -445,12 +451,13 @@ bool group_may_deliver(const struct group *self)
 
 /* Each member that can take something gets an equal share of a short backlog, and the rest goes one
  * by one. With a long backlog, each gets full pages in turn. */
-static uint64_t next_share(struct group *self, uint64_t backlog)
+static uint64_t next_share(struct group *self, const struct group_member *member, uint64_t backlog)
 {
     struct group_round *round = &self->round;
     if (round->members == 0 || round->backlog != backlog) {
-        *round = (struct group_round){backlog, self->ready_count,
-                                      max_u64(backlog / self->ready_count, 1)};
+        size_t members =
+            self->has_precedence ? precedence_count_peers(self, member) : self->ready_count;
+        *round = (struct group_round){backlog, members, max_u64(backlog / members, 1)};
     }
     round->backlog -= round->share;
     round->members--;
@@ -492,7 +499,7 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
         return false;
     }
     const struct group_member *member = page.member;
-    count = min_u64(count, next_share(self, backlog));
+    count = min_u64(count, next_share(self, member, backlog));
     count = min_u64(count, max_u64(group_room(self), 1));
     count =
         min_u64(count, self->state.limits.member_in_flight_max - group_member_in_flight(member));

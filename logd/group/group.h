@@ -45,6 +45,7 @@
 #include "logd/group/deaths.h"
 #include "logd/group/exclusive.h"
 #include "logd/group/dues.h"
+#include "logd/group/precedence.h"
 #include "logd/group/rules.h"
 #include "logd/group/state.h"
 #include "logd/group/suspects.h"
@@ -82,6 +83,7 @@ struct group_member {
     struct group_standing standing; /* the member's role in an exclusive group */
     uint64_t identity;              /* see group_identify; 0: it has none */
     struct group_suspicion suspicion;
+    struct group_precedence precedence;
     uint64_t delivered;
     uint64_t acked;
 };

@@ -69,6 +69,8 @@ struct group {
     struct list ready_members;
     size_t member_count;
     size_t ready_count;
+    bool has_precedence;  /* it is a queue, and a member has had a priority: see precedence.h */
+    uint64_t patience_ms; /* deliveries wait until then for a member with a higher priority */
     struct group_round {
         uint64_t backlog, members, share;
     } round;           /* what is left if the last page was a whole share */

@@ -17,20 +17,27 @@ static bool is_in_vain(struct amqp_channel *channel)
     return is_mute;
 }
 
+/* Get x-priority as Consume.priority. A queue's members have signed priorities, except that the
+ * single active consumer is chosen by unsigned ones. */
+static uint32_t priority_of(const struct amqp_method *method, const struct amqp_source *source)
+{
+    int64_t priority = 0;
+    (void) amqp_value_integer(amqp_table_find(method->arguments, span_of("x-priority")), &priority);
+    priority = priority < INT32_MIN ? INT32_MIN : priority > INT32_MAX ? INT32_MAX : priority;
+    return (uint32_t) (source->has_single_consumer ? priority - INT32_MIN : priority);
+}
+
 static void join(struct amqp_channel *channel, enum amqp_consumer_kind kind,
                  const struct amqp_source *source, gateway_step_fn *next)
 {
     const struct amqp_method *method = &channel->method;
-    int64_t priority = 0;
-    (void) amqp_value_integer(amqp_table_find(method->arguments, span_of("x-priority")), &priority);
-    priority = priority < INT32_MIN ? INT32_MIN : priority > INT32_MAX ? INT32_MAX : priority;
     struct gateway_membership membership = {
         .stream = source->stream->name,
         .stream_id = uuid_span(&source->stream->id),
         .group = span_of(AMQP_GROUP),
         .name = span_of(kind == AMQP_GETS ? "basic.get" : STR_ESCAPE(128, method->consumer)),
         .marks = SESSION_CORR_OWN,
-        .priority = source->has_single_consumer ? (uint32_t) (priority - INT32_MIN) : 0,
+        .priority = priority_of(method, source),
         .is_passive = kind == AMQP_GETS,
         .is_sole = method->exclusive && !source->is_quorum,
     };

@@ -38,7 +38,9 @@ struct amqp_consumer {
     /* prefetch.c */
     uint32_t prefetch;
     uint64_t credit;
-    bool has_found_none; /* its last Pull has emptied the queue */
+    bool has_found_none;    /* its last Pull has emptied the queue */
+    bool has_more_room;     /* than its credit, as logd was told */
+    uint64_t attach_serial; /* of the session's channel at that time */
     /* a get */
     uint64_t used_ms; /* UINT64_MAX: one is running */
     struct buf got;   /* its Deliver */

@@ -1,12 +1,17 @@
 /* prefetch: how many messages a consumer asks for. Its own prefetch is credit.
  *
  * A global prefetch is shared by the consumers of a channel. They pull in turn, and one whose queue
- * is empty keeps a credit of 1. So too many may come: deliver.c gives the surplus back. */
+ * is empty keeps a credit of 1. So too many may come: deliver.c gives the surplus back.
+ *
+ * Consumers of a lower priority get messages only while this one has no room. So logd is told when
+ * the credit is less than the room (logd/group/precedence.h). */
 #include "frontd/amqp/core/consumer.h"
 
 #include <inttypes.h>
 
 #include "common/base/minmax.h"
+
+#include "frontd/stream/channel.h"
 
 enum { CREDIT_MAX = 2000, PULL_BYTES = 64 << 20 };
 
@@ -62,6 +67,40 @@ static void pull(struct amqp_consumer *self, uint64_t count)
     (void) gateway_consumer_pull(&self->member, NULL, count, PULL_BYTES, 0); /* returns NULL */
 }
 
+/* Would the consumer take more than its credit? With a global prefetch, the answer changes only
+ * when its queue runs empty or its channel stays full, so that a busy worker seldom reports. */
+static bool has_more_room(const struct amqp_consumer *self)
+{
+    if (!is_shared(self)) {
+        return self->no_ack || self->prefetch == 0 || own_room(self) > self->credit;
+    }
+    if (self->has_found_none && self->credit != 0) {
+        return true;
+    }
+    return self->has_more_room && amqp_prefetch_allows(self) && own_room(self) != 0;
+}
+
+/* Tell logd if that has changed. logd forgets it whenever the session attaches the member again. */
+static void report_room(struct amqp_consumer *self)
+{
+    bool has_more = has_more_room(self);
+    if (self->state != AMQP_ACTIVE || amqp_consumer_gets(self) ||
+        (!has_more && !self->has_more_room)) {
+        return;
+    }
+    const struct channel *channel =
+        session_find_channel(self->channel->client->gateway.session, self->member.channel);
+    if (channel == NULL || channel->sm.state != CHANNEL_OPEN ||
+        (has_more == self->has_more_room && channel->attach_serial == self->attach_serial)) {
+        return;
+    }
+    self->has_more_room = has_more;
+    self->attach_serial = channel->attach_serial;
+    amqp_consumer_send_verdicts(self);
+    gateway_consumer_note_queued(&self->member, has_more);
+    (void) gateway_consumer_ack(&self->member, NULL); /* returns NULL */
+}
+
 static void share(struct amqp_channel *channel)
 {
     uint64_t room = less(channel->global_prefetch, channel->prefetched);
@@ -91,6 +130,7 @@ static void share(struct amqp_channel *channel)
             room -= count;
             list_move_back(&served, &each->of_channel);
         }
+        report_room(each);
     }
     list_move_all(&channel->consumers, &served);
 }
@@ -111,6 +151,7 @@ void amqp_prefetch_fill(struct amqp_consumer *self)
         channel->may_share = false;
         share(channel);
     }
+    report_room(self);
 }
 
 void amqp_qos(struct gateway_call *call)
