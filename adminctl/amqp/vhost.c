@@ -96,9 +96,32 @@ static void collect_declared(struct vhost *self, bool is_exchange)
     }
 }
 
+static struct amqp_declared declared_in_file(const struct vhost *self, const struct thing *thing,
+                                             struct buf *room)
+{
+    struct span type = span_of(item_text(thing->item, "type"));
+    bool has_type =
+        amqp_table_find(item_table(thing->item, "arguments", room), span_of("x-queue-type")).type !=
+        0;
+    if (!thing->is_exchange && !has_type && type.size != 0 && !span_is(type, "classic")) {
+        amqp_put_text_field(room, "x-queue-type", type);
+    }
+    return (struct amqp_declared){
+        .name = span_of(thing->name),
+        .vhost = span_of(self->name),
+        .type = thing->is_exchange ? type : span_of(""),
+        .arguments = buf_span(room),
+        .is_exchange = thing->is_exchange,
+        .is_durable = item_flag(thing->item, "durable", true),
+        .is_auto_delete = item_flag(thing->item, "auto_delete", false),
+        .is_internal = thing->is_exchange && item_flag(thing->item, "internal", false),
+    };
+}
+
 static void collect_binding(struct vhost *self, const json_t *item)
 {
     LOCAL_BUF(arguments);
+    LOCAL_BUF(room);
     LOCAL_BUF(problem);
     bool is_exchange = strcmp(item_text(item, "destination_type"), "exchange") == 0;
     const struct part from = part_of(self, true, item_text(item, "source"));
@@ -111,9 +134,9 @@ static void collect_binding(struct vhost *self, const json_t *item)
     }
     struct thing *source = thing_named(self, true, from.name);
     struct thing *destination = thing_named(self, is_exchange, to.name);
-    bool is_by_headers = strcmp(item_text(source->item, "type"), "headers") == 0 ||
-                         text_is_among(binding.source, "amq.headers amq.match");
-    if (is_by_headers && !amqp_binding_check_match(binding.arguments, &problem)) {
+    struct amqp_declared exchange = declared_in_file(self, source, &room);
+    (void) amqp_exchange_implied(binding.source, &exchange); /* the file lacks amq.match */
+    if (!amqp_exchange_check_binding(&exchange, &binding, &problem)) {
         definitions_refuse(self->file, to, "a binding of '%s': %s", to.name, buf_text(&problem));
     }
     source->is_source = true;
@@ -345,28 +368,6 @@ static int read_stored(struct vhost *self, struct thing *thing)
     }
     return error == ERR_NOT_FOUND ? 0
                                   : ask_explain(self->ctl, error, refusal, "describe an exchange");
-}
-
-static struct amqp_declared declared_in_file(const struct vhost *self, const struct thing *thing,
-                                             struct buf *room)
-{
-    struct span type = span_of(item_text(thing->item, "type"));
-    bool has_type =
-        amqp_table_find(item_table(thing->item, "arguments", room), span_of("x-queue-type")).type !=
-        0;
-    if (!thing->is_exchange && !has_type && type.size != 0 && !span_is(type, "classic")) {
-        amqp_put_text_field(room, "x-queue-type", type);
-    }
-    return (struct amqp_declared){
-        .name = span_of(thing->name),
-        .vhost = span_of(self->name),
-        .type = thing->is_exchange ? type : span_of(""),
-        .arguments = buf_span(room),
-        .is_exchange = thing->is_exchange,
-        .is_durable = item_flag(thing->item, "durable", true),
-        .is_auto_delete = item_flag(thing->item, "auto_delete", false),
-        .is_internal = thing->is_exchange && item_flag(thing->item, "internal", false),
-    };
 }
 
 /* Find what it is to be, without its policy. Returns false if it is nothing of AMQP's. */

@@ -2,6 +2,7 @@
 #include "common/gateways/amqp_exchange.h"
 
 #include "common/base/text.h"
+#include "common/gateways/amqp_hash.h"
 #include "common/wire/client.view.h"
 
 #define DELAYING  "x-delayed-message"
@@ -41,11 +42,12 @@ bool amqp_exchange_implied(struct span name, struct amqp_declared *ret_exchange)
 
 static enum amqp_matching matching_of(struct span type)
 {
-    return span_is(type, "direct")    ? AMQP_BY_KEY
-           : span_is(type, "fanout")  ? AMQP_BY_FANOUT
-           : span_is(type, "topic")   ? AMQP_BY_TOPIC
-           : span_is(type, "headers") ? AMQP_BY_HEADERS
-                                      : AMQP_BY_NOTHING;
+    return span_is(type, "direct")              ? AMQP_BY_KEY
+           : span_is(type, "fanout")            ? AMQP_BY_FANOUT
+           : span_is(type, "topic")             ? AMQP_BY_TOPIC
+           : span_is(type, "headers")           ? AMQP_BY_HEADERS
+           : span_is(type, "x-consistent-hash") ? AMQP_BY_HASH
+                                                : AMQP_BY_NOTHING;
 }
 
 bool amqp_exchange_delays(const struct amqp_declared *self)
@@ -69,7 +71,7 @@ bool amqp_exchange_check_type(struct span type, struct buf *problem)
     if (matching_of(type) != AMQP_BY_NOTHING || span_is(type, DELAYING)) {
         return true;
     }
-    bool is_known = text_is_among(type, "x-local-random x-consistent-hash x-random x-modulus-hash "
+    bool is_known = text_is_among(type, "x-local-random x-random x-modulus-hash "
                                         "x-recent-history x-jms-topic x-federation-upstream");
     buf_append_text(problem, is_known ? "" : type.size == 0 ? "invalid " : "unknown ");
     buf_append_text(problem, "exchange type '");
@@ -89,7 +91,17 @@ bool amqp_exchange_check(const struct amqp_declared *self, struct buf *problem)
                         "Invalid argument, 'x-delayed-type' must be an existing exchange type");
         return false;
     }
-    return true;
+    return amqp_exchange_matching(self) != AMQP_BY_HASH || amqp_hash_check_arguments(self, problem);
+}
+
+bool amqp_exchange_check_binding(const struct amqp_declared *self,
+                                 const struct amqp_binding *binding, struct buf *problem)
+{
+    enum amqp_matching matching = amqp_exchange_matching(self);
+    if (matching == AMQP_BY_HEADERS) {
+        return amqp_binding_check_match(binding->arguments, problem);
+    }
+    return matching != AMQP_BY_HASH || amqp_hash_check_weight(binding->key, problem);
 }
 
 bool amqp_exchange_agrees(const struct amqp_declared *wanted, const struct amqp_declared *stored,
@@ -101,7 +113,9 @@ bool amqp_exchange_agrees(const struct amqp_declared *wanted, const struct amqp_
 void amqp_exchange_put_spec(struct buf *spec, const struct amqp_declared *self)
 {
     LOCAL_BUF(gateway);
-    amqp_declared_put(&gateway, self,
-                      amqp_exchange_delays(self) ? ALTERNATE " x-delayed-type" : ALTERNATE);
+    LOCAL_BUF(names);
+    buf_printf(&names, ALTERNATE "%s%s", amqp_exchange_delays(self) ? " x-delayed-type" : "",
+               amqp_exchange_matching(self) == AMQP_BY_HASH ? " " AMQP_HASH_ARGUMENTS : "");
+    amqp_declared_put(&gateway, self, buf_text(&names));
     VIEW_WRITE(spec, exchange_spec, .gateway = buf_span(&gateway));
 }

@@ -2,9 +2,17 @@
 #ifndef COMMON_GATEWAYS_AMQP_EXCHANGE_H
 #define COMMON_GATEWAYS_AMQP_EXCHANGE_H
 
+#include "common/gateways/amqp_binding.h"
 #include "common/gateways/amqp_declared.h"
 
-enum amqp_matching { AMQP_BY_NOTHING, AMQP_BY_KEY, AMQP_BY_FANOUT, AMQP_BY_TOPIC, AMQP_BY_HEADERS };
+enum amqp_matching {
+    AMQP_BY_NOTHING,
+    AMQP_BY_KEY,
+    AMQP_BY_FANOUT,
+    AMQP_BY_TOPIC,
+    AMQP_BY_HEADERS,
+    AMQP_BY_HASH, /* see amqp_hash.h */
+};
 
 /* Returns false if the ExchangeSpec is none of AMQP. For `room`, see amqp_declared_read. */
 bool amqp_exchange_read(struct span native, struct span spec, struct buf *room,
@@ -22,6 +30,8 @@ struct span amqp_exchange_alternate(const struct amqp_declared *self);
 /* If these return false, they have appended the words for code 406. */
 bool amqp_exchange_check_type(struct span type, struct buf *problem);
 bool amqp_exchange_check(const struct amqp_declared *self, struct buf *problem);
+bool amqp_exchange_check_binding(const struct amqp_declared *self,
+                                 const struct amqp_binding *binding, struct buf *problem);
 bool amqp_exchange_agrees(const struct amqp_declared *wanted, const struct amqp_declared *stored,
                           struct buf *problem);
 

@@ -137,6 +137,20 @@ static int check_alternate(const struct check *self, struct span stored_spec,
     return may_publish ? 0 : deny(self, "alternate-exchange: this needs pub", target);
 }
 
+/* A frontd of release 0.5.0 would drop the messages of an x-consistent-hash exchange. */
+static int check_level(const struct check *self, struct span spec)
+{
+    LOCAL_BUF(room);
+    struct amqp_declared exchange;
+    if (catalog_has_level(self->session->frontd->catalog, CLUSTER_LEVEL_SEVEN) ||
+        !amqp_exchange_read(self->name, spec, &room, &exchange) ||
+        amqp_exchange_matching(&exchange) != AMQP_BY_HASH) {
+        return 0;
+    }
+    return frame_refuse(self->session, self->view, ERR_UNSUPPORTED,
+                        "an x-consistent-hash exchange " NEEDS_UPGRADE);
+}
+
 static int check_exchange(const struct check *self, struct span spec)
 {
     const struct catalog_exchange *exchange = catalog_find_exchange(
@@ -230,7 +244,9 @@ int queue_rights_check_ensure(struct session *session, const struct frame_view *
                                 session->mirror != NULL ||
                                     session_is_marked(session, view->corr, SESSION_CORR_OWN)};
     if (wanted.kind == RAILGUN__KIND__KIND_EXCHANGE) {
-        return check.is_servers_own ? 0 : check_exchange(&check, wanted.exchange);
+        int result = check_level(&check, wanted.exchange);
+        return result != 0 || check.is_servers_own ? result
+                                                   : check_exchange(&check, wanted.exchange);
     }
     return wanted.kind == RAILGUN__KIND__KIND_GROUP
                ? check_group(&check, wanted.group, group_spec_view(wanted.group_spec))

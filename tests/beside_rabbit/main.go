@@ -33,7 +33,7 @@ var plots = map[string]func(*story){
 	"single": singleStory, "quorum": quorumStory, "tx": txStory, "crowd": crowdStory,
 	"global": globalStory, "expiry": expiryStory, "retries": retryStory, "full": fullStory,
 	"replies": replyStory, "monitor": monitorStory, "differences": differenceStory,
-	"prefetch": prefetchStory, "bursts": burstStory,
+	"prefetch": prefetchStory, "bursts": burstStory, "standby": standbyStory, "hash": hashStory,
 }
 
 // judge plays the stories on so many nodes. A script may have been noted before RabbitMQ had done

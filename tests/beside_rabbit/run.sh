@@ -17,6 +17,7 @@ fi
 
 rabbit=$4 port=9672
 trap 'tests/lib/rabbit.sh stop "$rabbit"' EXIT
+export RABBIT_PLUGINS=rabbitmq_management,rabbitmq_consistent_hash_exchange
 # With one scheduler, no part of RabbitMQ can stall while the others answer.
 ERL_FLAGS='+S 1' tests/lib/rabbit.sh start "$rabbit" $port 1 collect_statistics_interval=500 \
     log.{channel,connection,queue}.level=none raft.wal_max_size_bytes=16000000

@@ -145,6 +145,7 @@ static void add_binding(struct amqp_channel *channel, const struct amqp_object *
                         const struct amqp_object *destination)
 {
     LOCAL_BUF(problem);
+    const struct amqp_binding binding = binding_of(&channel->method);
     const struct catalog_stream *stream = destination->stored.stream;
     if (amqp_revive_exchange(channel, source) || amqp_revive_exchange(channel, destination)) {
         return;
@@ -152,8 +153,7 @@ static void add_binding(struct amqp_channel *channel, const struct amqp_object *
     if (!source->exists || (!destination->exists && stream == NULL)) {
         amqp_fail_about(channel, AMQP_NOT_FOUND, "no ",
                         source->exists ? &destination->declared : &source->declared, "");
-    } else if (amqp_exchange_matching(&source->declared) == AMQP_BY_HEADERS &&
-               !amqp_binding_check_match(channel->method.arguments, &problem)) {
+    } else if (!amqp_exchange_check_binding(&source->declared, &binding, &problem)) {
         amqp_fail_precondition(channel, &problem);
     } else if (stream != NULL && amqp_is_locked(channel->client, destination)) {
         amqp_refuse_locked(channel, stream);

@@ -4,6 +4,7 @@
 
 #include "common/base/name.h"
 #include "common/gateways/amqp_binding.h"
+#include "common/gateways/amqp_hash.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
 #include "common/run/owner.h"
@@ -27,6 +28,7 @@ static void hub_describe(struct amqp_hub *hub, const struct amqp_declared *excha
     hub->delays = amqp_exchange_delays(exchange);
     hub->ends_unbound = exchange->is_auto_delete && exchange->binds != 0;
     buf_set(&hub->alternate, amqp_exchange_alternate(exchange));
+    buf_set(&hub->arguments, exchange->arguments);
 }
 
 static void hub_describe_unstored(struct amqp_hub *hub)
@@ -69,6 +71,7 @@ static void hub_settle(struct amqp_graph *self, struct amqp_hub *hub)
         amqp_keys_destroy(&hub->keys);
         buf_release(&hub->path);
         buf_release(&hub->alternate);
+        buf_release(&hub->arguments);
         mem_free(hub);
     }
 }
@@ -83,6 +86,7 @@ static void links_add(struct amqp_graph *self, struct amqp_end *destination, str
         struct amqp_link *link = mem_new(sizeof(*link) + binding.arguments.size);
         span_copy(link + 1, binding.arguments);
         link->arguments = span_make(link + 1, binding.arguments.size);
+        link->weight = amqp_hash_weight(binding.key);
         link->source = hub_ensure(self, namespace_, binding.source);
         link->destination = destination;
         list_push_back(&link->source->links, &link->of_source);

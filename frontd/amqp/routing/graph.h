@@ -20,11 +20,12 @@ struct amqp_hub {
     struct amqp_end end;
     const struct catalog_exchange *stored; /* or NULL */
     struct span name;                      /* the client's */
-    struct list links;                     /* those that begin here */
+    struct list links;                     /* those that begin here; a destination's are adjacent */
     struct amqp_keys *keys;                /* of the same */
     struct amqp_hub *next_due;             /* in a search */
     struct buf path;
     struct buf alternate;
+    struct buf arguments; /* a table */
     enum amqp_matching matching;
     bool exists;
     bool is_internal;
@@ -40,6 +41,7 @@ struct amqp_link {
     struct list of_source;
     struct list of_destination;
     struct span arguments;
+    double weight; /* its key, as an x-consistent-hash exchange reads it */
 };
 
 struct amqp_graph {

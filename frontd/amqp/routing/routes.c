@@ -5,6 +5,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/gateways/amqp_binding.h"
+#include "common/gateways/amqp_hash.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_text.h"
 #include "common/run/owner.h"
@@ -168,10 +169,42 @@ static void on_key(void *ud, struct amqp_key *key)
     arrive(ud, ((struct amqp_link *) key)->destination);
 }
 
-static void follow_links(struct amqp_routes *self, struct amqp_hub *hub, struct span headers)
+/* As on RabbitMQ, only the first binding to a destination gives it a weight. */
+static void follow_hash(struct amqp_routes *self, const struct amqp_hub *hub,
+                        const struct amqp_message *message)
+{
+    uint64_t hash = amqp_hash_message(buf_span(&hub->arguments), message);
+    const struct amqp_end *previous = NULL;
+    struct amqp_end *best = NULL;
+    double best_score = 0;
+    LIST_EACH (const struct amqp_link, link, &hub->links, of_source) {
+        struct amqp_end *end = link->destination;
+        const struct amqp_hub *next = hub_of(end);
+        if (end == previous || link->weight <= 0 || (next != NULL && !next->exists)) {
+            continue;
+        }
+        struct span name = next != NULL ? next->stored->name : end->target.stream->name;
+        double score = amqp_hash_score(hash, name, next != NULL, link->weight);
+        if (score > best_score) {
+            best = end;
+            best_score = score;
+        }
+        previous = end;
+    }
+    if (best != NULL) {
+        arrive(self, best);
+    }
+}
+
+static void follow_links(struct amqp_routes *self, struct amqp_hub *hub,
+                         const struct amqp_message *message)
 {
     const struct amqp_search search = {self->search_count, on_key, self};
     const struct span *keys = (const void *) self->keys.data;
+    if (hub->matching == AMQP_BY_HASH) {
+        follow_hash(self, hub, message);
+        return;
+    }
     if (hub->matching == AMQP_BY_KEY || hub->matching == AMQP_BY_TOPIC) {
         for (size_t i = 0; i < self->keys.size / sizeof(*keys); i++) {
             if (hub->matching == AMQP_BY_KEY) {
@@ -183,7 +216,7 @@ static void follow_links(struct amqp_routes *self, struct amqp_hub *hub, struct 
         return;
     }
     if (hub->matching == AMQP_BY_HEADERS && self->fields.size == 0) {
-        amqp_binding_sort_fields(&self->fields, headers);
+        amqp_binding_sort_fields(&self->fields, message->properties[AMQP_HEADERS]);
     }
     LIST_EACH (const struct amqp_link, link, &hub->links, of_source) {
         if (hub->matching == AMQP_BY_FANOUT ||
@@ -195,7 +228,8 @@ static void follow_links(struct amqp_routes *self, struct amqp_hub *hub, struct 
 }
 
 static struct amqp_route route_by_exchanges(struct amqp_routes *self, struct span namespace_,
-                                            struct span exchange, struct span headers)
+                                            struct span exchange,
+                                            const struct amqp_message *message)
 {
     struct amqp_hub *hub = amqp_graph_hub(self->graph, namespace_, exchange);
     if (hub == NULL) {
@@ -207,12 +241,12 @@ static struct amqp_route route_by_exchanges(struct amqp_routes *self, struct spa
     for (arrive(self, &hub->end); self->due != NULL;) {
         hub = self->due;
         self->due = hub->next_due;
-        if (hub->delays && (route.delay_ms = delay_ms_of(headers)) != 0) {
+        if (hub->delays && (route.delay_ms = delay_ms_of(message->properties[AMQP_HEADERS])) != 0) {
             spans_add(&self->delayers, hub->name);
             continue;
         }
         self->has_match = false;
-        follow_links(self, hub, headers);
+        follow_links(self, hub, message);
         hub = self->has_match ? NULL
                               : amqp_graph_hub(self->graph, namespace_, buf_span(&hub->alternate));
         if (hub != NULL) {
@@ -245,10 +279,9 @@ struct amqp_route amqp_routes_find(struct amqp_routes *self, struct span namespa
     buf_reset(&self->delayers);
     buf_reset(&self->fields);
     keys_collect(self, message);
-    struct amqp_route route =
-        exchange.size == 0
-            ? route_by_names(self, namespace_)
-            : route_by_exchanges(self, namespace_, exchange, message->properties[AMQP_HEADERS]);
+    struct amqp_route route = exchange.size == 0
+                                  ? route_by_names(self, namespace_)
+                                  : route_by_exchanges(self, namespace_, exchange, message);
     route.targets = (const void *) self->targets.data;
     route.target_count = self->targets.size / sizeof(*route.targets);
     route.delayers = (const void *) self->delayers.data;

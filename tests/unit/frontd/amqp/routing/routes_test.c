@@ -248,3 +248,64 @@ TEST_WITH(vhost, only_a_positive_delay_stops_a_message_at_a_delaying_exchange)
         ck_assert(ms <= 0 || (route.delay_ms == 5 && span_is(route.delayers[0], "later")));
     }
 }
+
+/* --- x-consistent-hash --- */
+
+enum { HASHED_KEYS = 6000 };
+
+/* The number of the only queue that the exchange `hash` chooses for a key. */
+static unsigned hashed_to(struct vhost *self, unsigned key)
+{
+    struct amqp_route route = find(self, "hash", STR_FORMAT(16, "key-%u", key), span_of(""));
+    ck_assert_uint_eq(route.target_count, 1);
+    return (unsigned) route.targets[0].stream->log_group;
+}
+
+TEST_WITH(vhost, a_hash_spreads_keys_by_the_first_valid_weight_of_each_queue)
+{
+    unsigned counts[5] = {0};
+    put_exchange(vhost, "hash", "amqp.type=x-consistent-hash", "");
+    put_queue(vhost, 1, "hash 10\nhash 500");
+    put_queue(vhost, 2, "hash word\nhash 20");
+    put_queue(vhost, 3, "hash 30");
+    put_queue(vhost, 4, "hash 0");
+    for (unsigned key = 0; key < HASHED_KEYS; key++) {
+        counts[hashed_to(vhost, key)]++;
+    }
+    for (unsigned queue = 1; queue <= 3; queue++) {
+        ck_assert_uint_gt(counts[queue], 1000 * queue - 150);
+    }
+    ck_assert_uint_eq(counts[4], 0);
+}
+
+TEST_WITH(vhost, a_queue_that_comes_or_goes_moves_only_its_own_keys)
+{
+    unsigned before[HASHED_KEYS];
+    put_exchange(vhost, "hash", "amqp.type=x-consistent-hash", "");
+    for (unsigned queue = 1; queue <= 4; queue++) {
+        put_queue(vhost, queue, "hash 1");
+    }
+    for (unsigned key = 0; key < HASHED_KEYS; key++) {
+        before[key] = hashed_to(vhost, key);
+    }
+    put_queue(vhost, 1, NULL);
+    put_queue(vhost, 5, "hash 1");
+    put_queue(vhost, 2, "hash 1"); /* it comes last now, as it might after a restart */
+    for (unsigned key = 0; key < HASHED_KEYS; key++) {
+        unsigned queue = hashed_to(vhost, key);
+        ck_assert(queue == before[key] || before[key] == 1 || queue == 5);
+    }
+}
+
+TEST_WITH(vhost, every_release_hashes_a_key_to_the_same_queue)
+{
+    LOCAL_BUF(queues);
+    put_exchange(vhost, "hash", "amqp.type=x-consistent-hash", "");
+    for (unsigned queue = 1; queue <= 9; queue++) {
+        put_queue(vhost, queue, STR_FORMAT(16, "hash %u", queue));
+    }
+    for (unsigned key = 0; key < 24; key++) {
+        buf_printf(&queues, "%u", hashed_to(vhost, key));
+    }
+    ck_assert_str_eq(buf_text(&queues), "983589322965977679668385");
+}
