@@ -2,7 +2,7 @@
 import plain_clients as plain
 from many_things import Node, Steps
 
-READ, AT_LATEST, WAIT_MS = 24, 2, 60_000
+AT_LATEST, WAIT_MS = 2, 60_000
 FIRST_CORR = 1000
 
 
@@ -12,8 +12,9 @@ def readers(node: Node, ranges: list[range]) -> Steps:
         link = node.native()
         link.call(plain.PUBLISH, {1: "busy", 2: {1: {1: "value", 3: "key"}}})
         for number in range(numbers.stop):
-            link.send(READ, {1: "idle", 2: {1: AT_LATEST}, 5: WAIT_MS}, corr=FIRST_CORR + number)
-        yield lambda: link.call(READ, {1: "busy", 4: 1, 8: "key", 9: 1})
+            link.send(plain.READ, {1: "idle", 2: {1: AT_LATEST}, 5: WAIT_MS},
+                      corr=FIRST_CORR + number)
+        yield lambda: link.call(plain.READ, {1: "busy", 4: 1, 8: "key", 9: 1})
 
 
 THINGS = {"readers": ("readers that wait on the connection", 10, "nats", readers)}

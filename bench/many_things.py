@@ -69,7 +69,7 @@ class Node(Gateway):
         self.link.call(plain.PUBLISH, {1: stream, 2: {1: [{1: PAYLOAD}] * count}})
 
     def join(self, link: Native, stream: str, group: str, channel: int = 1) -> Native:
-        link.call(plain.CONSUME, {1: stream, 2: group, 5: CREDIT}, channel)
+        link.call(plain.CONSUME, {1: stream, 2: group, 5: CREDIT, 61: 1}, channel)
         return link
 
     def pass_record(self, member: Native) -> None:

@@ -6,7 +6,7 @@ import sys
 from typing import Any
 
 PUBLISH, DELIVER, ACK, ES_PUBLISH, ES_DELIVER, HELLO = 3, 5, 6, 9, 10, 16
-ERROR, CONSUME, ENSURE, DELETE, ES_SUBSCRIBE, ACCESS = 23, 25, 40, 46, 57, 73
+ERROR, READ, CONSUME, ENSURE, DELETE, ES_SUBSCRIBE, ACCESS = 23, 24, 25, 40, 46, 57, 73
 WAIT_SECONDS_MAX = 60
 
 # By field number. A list is a repeated field, and a bytearray a fixed64.

@@ -14,6 +14,7 @@ import many_disks
 import many_readers
 import many_things
 import many_timers
+import many_waiting
 import pages
 import report
 import wide_gateways
@@ -21,7 +22,7 @@ from many_things import Node
 from processes import exit_on_signals
 from settings import Settings
 
-THINGS = many_things.THINGS | many_readers.THINGS | wide_gateways.THINGS
+THINGS = many_things.THINGS | many_readers.THINGS | many_waiting.THINGS | wide_gateways.THINGS
 STEPS, IDLE_SECONDS, NODES_AT_ONCE = 300, 5, 6
 SAVE_SECONDS = 1.2  # by then, logd has saved what has changed
 QUIET_KIB, SETTLE_TURNS_MAX = 200, 15
