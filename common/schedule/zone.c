@@ -11,6 +11,7 @@
 #include <glib.h>
 
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 
@@ -24,13 +25,12 @@ enum {
 
 struct zone {
     GTimeZone *rules;
-    struct zone *next;
     char name[NAME_SIZE];
 };
 
 static struct {
     pthread_mutex_t lock;
-    struct zone *zones;
+    struct hash *zones;    /* by name */
     char folder[PATH_MAX]; /* empty until tzdata is found */
     char version[LINE_SIZE];
 } data = {.lock = PTHREAD_MUTEX_INITIALIZER};
@@ -145,10 +145,10 @@ static GTimeZone *rules_read_linked(struct span name)
 
 static const struct zone *zone_load(struct span name)
 {
-    for (const struct zone *known = data.zones; known != NULL; known = known->next) {
-        if (span_is(name, known->name)) {
-            return known;
-        }
+    data.zones = data.zones != NULL ? data.zones : hash_new();
+    const struct zone *known = hash_get(data.zones, name);
+    if (known != NULL) {
+        return known;
     }
     GTimeZone *rules = rules_read(name);
     rules = rules != NULL ? rules : rules_read_linked(name);
@@ -156,9 +156,9 @@ static const struct zone *zone_load(struct span name)
         return NULL;
     }
     struct zone *self = mem_new(sizeof(*self));
-    *self = (struct zone){.rules = rules, .next = data.zones};
+    *self = (struct zone){.rules = rules};
     span_copy(self->name, name);
-    data.zones = self;
+    (void) hash_put(data.zones, span_of(self->name), self); /* the name is new */
     return self;
 }
 
