@@ -20,6 +20,7 @@
 #include "common/run/turns.h"
 #include "common/store/fs.h"
 #include "frontd/base/answer.h"
+#include "frontd/conn/lobby.h"
 #include "frontd/conn/run_files.h"
 
 enum {
@@ -169,18 +170,18 @@ static void listener_name(const struct listener *self, int fd, const union addre
     (void) snprintf(text, ADDRESS_TEXT_SIZE, "uid:%ld", (long) (int) peer.uid);
 }
 
-static void listener_take(struct listener *self, int fd, const union address *address)
+/* Serve or refuse a new connection. `result` is that of limits_enter. */
+static void listener_serve(void *ud, int fd, const union address *address, int result)
 {
+    struct listener *self = ud;
     struct frontd *frontd = self->frontd;
     struct limits_address from = limits_address_of(&address->any);
     char text[ADDRESS_TEXT_SIZE];
     int on = 1;
     listener_name(self, fd, address, text);
-    int result = limits_enter(frontd->limits, &from);
     if (result != 0) {
         listener_note_refusal(self, result, text);
-        if ((self->on_accepted == NULL && !self->gateway.keeps_surplus) ||
-            !limits_enter_surplus(frontd->limits, &from, result)) {
+        if (self->gateway.lobby != NULL || !limits_enter_surplus(frontd->limits, &from, result)) {
             listener_refuse(self, fd, result);
             return;
         }
@@ -200,13 +201,30 @@ static void listener_take(struct listener *self, int fd, const union address *ad
     *frontd->counters.accepted += result == 0;
 }
 
+static void listener_take(struct listener *self, int fd, const union address *address)
+{
+    if (self->gateway.lobby != NULL) {
+        lobby_enter(self->gateway.lobby, fd, address, listener_serve, self);
+        return;
+    }
+    struct limits_address from = limits_address_of(&address->any);
+    listener_serve(self, fd, address, limits_enter(self->frontd->limits, &from));
+}
+
+static bool has_descriptor(struct listener *self)
+{
+    struct lobby *lobby = self->gateway.lobby;
+    return descriptors_has_for_client() ||
+           (lobby != NULL && lobby_shed(lobby) && descriptors_has_for_client());
+}
+
 /* Returns false when no connection is waiting. */
 static bool listener_accept(struct listener *self)
 {
     for (unsigned i = 0; i < ACCEPTS_PER_TURN; i++) {
         union address address = {0};
         socklen_t size = sizeof(address);
-        if (!descriptors_has_for_client()) { /* new connections wait in the system's queue */
+        if (!has_descriptor(self)) { /* new connections wait in the system's queue */
             listener_pause(self, EMFILE);
             return false;
         }
@@ -245,6 +263,9 @@ static struct listener *listener_new(struct frontd *frontd, listener_accepted_fn
 static void listener_stop(struct listener *self)
 {
     listener_close(&self->twin);
+    if (self->gateway.lobby != NULL) {
+        lobby_shed_all(self->gateway.lobby, self);
+    }
     wheel_cancel(loop_wheel(self->frontd->loop), &self->pause_timer);
     loop_fd_remove(&self->watch);
     fs_close(self->fd); /* no data was written, so an error does no harm */

@@ -10,6 +10,7 @@
 #include "frontd/conn/limits.h"
 
 struct listener;
+struct lobby;
 
 /* Takes an accepted socket from a client whose address was counted by limits_enter. Returns false
  * on failure: then the socket is closed, and the listener stops counting the address. */
@@ -31,7 +32,8 @@ struct listener_gateway {
     /* like listener_accepted_fn */
     bool (*on_accepted)(void *ud, int fd, const struct limits_address *address, const char *text);
     void *ud;
-    bool keeps_surplus; /* see limits_enter_surplus */
+    /* NULL: clients beyond the limits are kept only to be refused; see limits_enter_surplus */
+    struct lobby *lobby;
 };
 /* Like listener_open. The file is RUN_DIR/<name>.<protocol>.port. */
 int listener_open_gateway(struct frontd *frontd, const struct listener_gateway *gateway,

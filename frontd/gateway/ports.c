@@ -12,6 +12,7 @@
 
 #include "frontd/base/published.h"
 #include "frontd/conn/listener.h"
+#include "frontd/conn/lobby.h"
 #include "frontd/rgp/frames.h"
 
 enum {
@@ -37,6 +38,7 @@ struct port {
 
 struct ports {
     struct owner *owner;
+    struct lobby *lobby;
     struct port all[PORT_COUNT];
     struct gateway_settings amqp_tls;
     struct gateway_settings amqp_monitor;
@@ -75,8 +77,9 @@ static int port_open(struct port *self, const struct gateway_module *const *modu
     if (self->module->start != NULL) {
         self->state = self->module->start(self->frontd, self->frontd->ports->owner);
     }
+    struct lobby *lobby = self->module->is_http ? NULL : self->frontd->ports->lobby;
     struct listener_gateway gateway = {name,          settings, self->module->refusal,
-                                       port_accepted, self,     self->module->is_http};
+                                       port_accepted, self,     lobby};
     int result = listener_open_gateway(self->frontd, &gateway, &self->listener);
     if (result == 0 && field != 0) {
         pb_append_bytes(&self->frontd->gateways, field, span_of(listener_address(self->listener)));
@@ -90,8 +93,11 @@ static int second_open(struct port *port, const struct port *first, const char *
 {
     *port = *first;
     port->listener = NULL;
-    struct listener_gateway gateway = {
-        .name = name, .settings = settings, .on_accepted = port_accepted, .ud = port};
+    struct listener_gateway gateway = {.name = name,
+                                       .settings = settings,
+                                       .on_accepted = port_accepted,
+                                       .ud = port,
+                                       .lobby = port->frontd->ports->lobby};
     return listener_open_gateway(port->frontd, &gateway, &port->listener);
 }
 
@@ -168,6 +174,7 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
     struct ports *self = MEM_NEW(struct ports);
     frontd->ports = self;
     self->owner = owner_new(frontd->loop);
+    self->lobby = lobby_new(frontd, self->owner);
     const struct settings *settings = frontd->settings;
     const struct {
         const char *name;

@@ -1,11 +1,16 @@
 """A gateway slows a crowd down, and turns nobody away."""
 
+import os
+import select
+import socket
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from itertools import chain
+from contextlib import ExitStack, suppress
+from itertools import chain, pairwise
 
 from amqp_wire import Wire, message, method, raw
-from gateway_node import Node, main, wait_for
+from gateway_cluster import enter_network
+from gateway_node import PATIENCE, Node, Skipped, main, run, wait_for
 from nats_link import Link
 from pika.frame import Header  # type: ignore[import]
 from pika.spec import Basic, BasicProperties, Channel, Confirm, Connection, Tx  # type: ignore[import]
@@ -90,5 +95,43 @@ def test_large_messages_of_nats_take_turns(_: Node) -> None:
         all_at_once(publish)
 
 
+def test_logins_from_one_address_wait_for_their_turn(_: Node) -> None:
+    def connect(source: str) -> socket.socket:
+        port = int(node.address("amqp").rpartition(":")[2])
+        client = socket.create_connection(("127.0.0.1", port), PATIENCE, (source, 0))
+        client.sendall(b"AMQP\0\0\x09\x01")
+        return stack.enter_context(client)
+
+    def is_greeted(client: socket.socket) -> bool:
+        with suppress(ConnectionResetError):
+            return client.recv(1) == b"\1"
+        return False
+
+    def log_in(client: socket.socket) -> None:
+        client.sendall(method(Connection.StartOk({}, "PLAIN", "\0guest\0guest"), 0))
+
+    if "GATEWAY_NETWORK" not in os.environ:
+        raise Skipped("no network namespaces")
+    proxy, other = "10.9.0.1", "10.9.0.2"
+    for address in proxy, other:
+        run("ip", "address", "add", address, "dev", "lo")
+    env = {"RAILGUN_FRONTD_INSECURE_LISTEN": "true", "RAILGUN_FRONTD_LIMITS_CONNECTIONS": "8"}
+    env["RAILGUN_FRONTD_LIMITS_CONNECTIONS_PER_ADDRESS"] = "1"
+    with Node("--amqp-port", "0", env=env) as node, ExitStack() as stack:
+        first, *waiting, surplus = [connect(proxy) for _ in range(1 + 8 + 1)]
+        assert is_greeted(first) and not is_greeted(surplus)
+        near, behind = connect(other), connect(other)
+        assert is_greeted(near) and not is_greeted(waiting.pop())  # the longest line gives way
+        log_in(near)
+        assert is_greeted(behind) and select.select(waiting, [], [], 0)[0] == []
+        waiting[-1].sendall(bytes(20_000))
+        assert not is_greeted(waiting.pop())
+        for client, following in pairwise([first, *waiting[:4]]):
+            log_in(client)
+            assert is_greeted(following)
+
+
 if __name__ == "__main__":
+    if enter_network():
+        run("ip", "link", "set", "lo", "up")
     main(globals(), "--amqp-port", "0")
