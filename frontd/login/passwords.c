@@ -13,6 +13,7 @@
 #include "common/wire/message.h"
 
 #include "frontd/login/slow_checks.h"
+#include "frontd/session/auth.h"
 
 enum {
     SLOT_COUNT = 4096, /* addresses that share a slot also share their pauses */
@@ -368,6 +369,19 @@ static struct attempt *attempt_offer(struct session *session)
     wheel_timer_init(&self->wait.timer, attempt_wake, self);
     proof_offer(session, &self->proof);
     return self;
+}
+
+bool passwords_are_no_login(const struct session *session, struct span name, struct span password)
+{
+    const struct frontd *frontd = session->frontd;
+    bool logins_are_off = frontd->settings->insecure_listen && !auth_needs_token(session);
+    bool is_guest = span_is(name, "guest") && span_is(password, "guest");
+    struct span id;
+    LOCAL_BUF(binding);
+    buf_append_text(&binding, KIND);
+    buf_append(&binding, name);
+    return (is_guest || (logins_are_off && token_id(password, &id) != 0)) &&
+           users_find_binding(catalog_users(frontd->catalog), buf_span(&binding), NULL) == NULL;
 }
 
 bool passwords_offer(struct session *session, struct span name, struct span password)

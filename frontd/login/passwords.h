@@ -16,6 +16,11 @@ bool passwords_kind_is_bound(struct passwords *self, enum binding_kind kind);
 /* How many logins have timed out or were turned away lately; 0 unless that keeps happening. */
 uint64_t passwords_lost_logins(const struct passwords *self);
 
+/* Do this name and password of a RabbitMQ client count as no login? `guest`, `guest` does. If
+ * logins are off (insecure_listen), any name and password do, except a token. A bound name never
+ * does. */
+bool passwords_are_no_login(const struct session *session, struct span name, struct span password);
+
 /* Offer the session a name and a password. Returns false instead if they cannot be that, such as a
  * token: then the password belongs into Hello. */
 bool passwords_offer(struct session *session, struct span name, struct span password);

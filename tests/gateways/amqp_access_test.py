@@ -11,7 +11,7 @@ from typing import Any
 import pika  # type: ignore[import]
 import rights_native
 from amqp_wire import Wire, raw
-from gateway_node import Node, main, wait_for
+from gateway_node import Node, main, run, wait_for
 from kafka_test import kcat_fails
 from nats_link import Link as NatsLink
 from nats_link import is_success
@@ -85,6 +85,22 @@ def test_guest_has_only_the_role_of_local_programs(_: Node) -> None:
         bind(node, "visitor", "guest", "guest")
         link = Link(node)
         assert link.may("queue_declare", "lobby") and not link.may("queue_declare", "office")
+
+
+def test_any_password_is_no_login_only_while_logins_are_off(node: Node) -> None:
+    assert is_turned_away(403, node, "secret", "app")
+    env = {"RAILGUN_FRONTD_INSECURE_LISTEN": "true"}
+    with Node("--amqp-port", "0", env=env) as trial:
+        signed = pika.BasicProperties(user_id="app")
+        assert Link(trial, "secret", "app").may("basic_publish", "", "any", "x", signed)
+        run("curl", "-sf", "--noproxy", "*", f"app:secret@{trial.address('amqp_monitor')}/api/queues")
+        token = user(trial, "visitor", "allow ensure stream:lobby")
+        bind(trial, "visitor", "app", "secret")
+        assert is_turned_away(403, trial, "wrong", "app")
+        for link in Link(trial, "secret", "app"), Link(trial, token, "unbound"):
+            assert not link.may("queue_declare", "office")
+    with Node("--amqp-port", "0", env=env | {"RAILGUN_FRONTD_LISTEN_LOCAL": "none"}) as closed:
+        assert is_turned_away(403, closed, "secret", "app")
 
 
 def test_a_user_has_the_vhost_of_its_namespace_with_its_quota(node: Node) -> None:

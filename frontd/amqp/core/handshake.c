@@ -2,7 +2,6 @@
  * report a passing fault as a refused login: clients give up after that. */
 #include "frontd/amqp/core/private.h"
 
-#include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
@@ -111,14 +110,6 @@ static bool has_capability(struct span properties, const char *name)
     return value.type == 't' && value.bytes.data[0] != 0;
 }
 
-static bool is_guest(const struct session *session, struct span name, struct span password)
-{
-    const Railgun__UserBinding *binding = NULL;
-    return span_is(name, GUEST) && span_is(password, GUEST) &&
-           users_find_binding(catalog_users(session->frontd->catalog), span_of("password:" GUEST),
-                              &binding) == NULL;
-}
-
 static void log_in(struct amqp_client *self, const struct amqp_method *method)
 {
     struct session *session = self->gateway.session;
@@ -143,7 +134,7 @@ static void log_in(struct amqp_client *self, const struct amqp_method *method)
     } else if (span_is(method->mechanism, "EXTERNAL")) {
         proof_offer(session, certificate_proof_new(session));
     }
-    bool is_token = session->proof == NULL && !is_guest(session, name, password) &&
+    bool is_token = session->proof == NULL && !passwords_are_no_login(session, name, password) &&
                     !passwords_offer(session, name, password);
     self->login = mem_text(name.data, name.size);
     self->stage = AMQP_LOGS_IN;

@@ -2,7 +2,6 @@
  * proxy for a program on this machine. */
 #include "frontd/amqp/monitor/private.h"
 
-#include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/json_writer.h"
 #include "common/base/str.h"
@@ -28,16 +27,14 @@ void caller_log_in(struct web_call *call)
     }
     struct span password = buf_span(&login);
     struct span name = str_take(&password, ':');
-    bool is_local = header == NULL || (span_is(buf_span(&login), "guest:guest") &&
-                                       users_find_binding(catalog_users(call->frontd->catalog),
-                                                          span_of("password:guest"), NULL) == NULL);
+    struct span token = password.size != 0 ? password : name; /* as in http://TOKEN@host */
+    bool is_local = header == NULL || passwords_are_no_login(call->session, name, token);
     if (is_local && call->needs_token) {
         web_fail(call, ERR_AUTH_FAILED,
                  "a request from a web page, through a proxy, or for a host that is not in "
                  "tls.names needs a login other than guest");
         return;
     }
-    struct span token = password.size != 0 ? password : name; /* as in http://TOKEN@host */
     if (!is_local && token.size == 0) {
         web_fail(call, ERR_AUTH_FAILED, "the login is empty");
         return;
