@@ -368,6 +368,9 @@ static bool command_begin(struct amqp_channel *self, struct amqp_command *comman
     }
     if (self->state != AMQP_CHANNEL_IS_OPEN) {
         take_while_closed(self, command->id);
+    } else if (self->client->is_closed_by_server && command->id == AMQP_QUEUE_DECLARE &&
+               self->method.exclusive) {
+        amqp_done(self, NULL); /* the queue would lock out the client's next connection */
     } else if (handler->until != NULL) {
         amqp_when(self, handler->until, handler->run);
     } else {

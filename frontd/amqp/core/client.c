@@ -29,6 +29,7 @@ enum {
     HANDSHAKE_MS = 10000,
     SILENT_HEARTBEATS = 3,
     BLOCKED_AFTER_MS = 5000,
+    FAREWELL_MS = 5000, /* so long it may wait for the end of queues; longer than an election */
     CLOSE_OK_MS = 3000,
     RELEASE_MS = 10000,   /* then an ending connection gives up its deliveries */
     LINGER_MS = 600000,   /* and then all but its publishes, if nobody waits for close-ok */
@@ -52,13 +53,13 @@ static void advance(struct amqp_client *self, enum amqp_stage stage)
 
 void amqp_close(struct amqp_client *self, enum amqp_code code, uint32_t cause, const char *text)
 {
-    LOCAL_BUF(frame);
     if (self->stage != AMQP_AWAITS_HEADER && (self->stage <= AMQP_SERVES || self->owes_close_ok)) {
         HASH64_EACH (struct amqp_channel, channel, self->channels) {
             amqp_confirms_flush(channel);
         }
-        amqp_put_close(&frame, 0, code, cause, text);
-        amqp_write(self, buf_span(&frame));
+        amqp_put_close(&self->farewell, 0, code, cause, text);
+        gateway_wake(&self->gateway);
+        self->is_closed_by_server = true;
         self->awaits_close_ok = self->input.code == AMQP_OK;
         self->owes_close_ok = false;
     }
@@ -83,17 +84,74 @@ static void queue_ended(struct gateway_call *call, void *note, const struct gate
     gateway_wake(call->client);
 }
 
+/* Let the channel's consumers of auto-delete queues leave. Returns false while a queue may still
+ * end because of this channel. */
+static bool leave_queues(const struct amqp_channel *channel)
+{
+    uint32_t id = channel->running != NULL ? channel->running->id : 0;
+    bool has_left = id != AMQP_QUEUE_DECLARE || !channel->method.exclusive;
+    LIST_EACH (struct amqp_consumer, consumer, &channel->consumers, of_channel) {
+        if (consumer->ends_queue && consumer->state == AMQP_ACTIVE) {
+            amqp_consumer_leave(consumer);
+        }
+        has_left &=
+            !consumer->ends_queue || (consumer->state == AMQP_LEFT && consumer->call.next == NULL &&
+                                      list_is_empty(&consumer->call.frames));
+    }
+    return has_left;
+}
+
+/* End the queues that end with the connection. Returns false until they have ended. */
+static bool end_queues(struct amqp_client *self)
+{
+    bool has_left = true;
+    HASH64_EACH (const struct amqp_channel, channel, self->channels) {
+        has_left &= leave_queues(channel);
+    }
+    if (has_left && !self->has_ended_owned) {
+        self->has_ended_owned = true;
+        amqp_owned_end(self->owned, &self->ending);
+    }
+    return has_left && list_is_empty(&self->ending.frames);
+}
+
+/* The client may at once declare its queues again, at another node. So from now on, this connection
+ * must end no auto-delete queue. If any is left, it ends by itself when nobody uses it. */
+static void send_farewell(struct amqp_client *self)
+{
+    HASH64_EACH (const struct amqp_channel, channel, self->channels) {
+        LIST_EACH (struct amqp_consumer, consumer, &channel->consumers, of_channel) {
+            consumer->ends_queue = false;
+        }
+    }
+    amqp_write(self, buf_span(&self->farewell));
+    buf_release(&self->farewell);
+    self->farewell_ms = amqp_now_ms(self);
+}
+
+/* Returns false if there is no farewell, or if it has to wait. */
+static bool farewell_step(struct amqp_client *self)
+{
+    if (self->farewell.size == 0) {
+        return false;
+    }
+    if (to_logd_is_cut_off(self->gateway.frontd->logd) || end_queues(self)) {
+        send_farewell(self);
+    }
+    return self->farewell.size == 0 || self->gateway.is_woken;
+}
+
 /* Returns false if the end has to wait. */
 static bool end_step(struct amqp_client *self)
 {
     if (self->stage < AMQP_ENDS_CHANNELS || hash64_count(self->channels) != 0 ||
-        !list_is_empty(&self->call.frames)) {
+        !list_is_empty(&self->call.frames) || !list_is_empty(&self->ending.frames) ||
+        self->farewell.size != 0) {
         return false;
     }
     if (self->stage == AMQP_ENDS_CHANNELS) {
         self->stage = AMQP_HAS_ENDED;
-        self->call.on_answer = queue_ended;
-        amqp_owned_end(self->owned, &self->call);
+        amqp_owned_end(self->owned, &self->ending);
         return true;
     }
     if (self->owes_close_ok) {
@@ -108,9 +166,13 @@ static bool end_step(struct amqp_client *self)
 
 static void client_last(void *ud, int error, const char *detail)
 {
+    struct amqp_client *self = ud;
     LOCAL_BUF(text);
     gateway_error_text(&text, error != 0 ? error : ERR_GOING_AWAY, span_or_empty(detail));
-    amqp_close(ud, AMQP_CONNECTION_FORCED, 0, buf_text(&text));
+    amqp_close(self, AMQP_CONNECTION_FORCED, 0, buf_text(&text));
+    if (self->farewell.size != 0) {
+        send_farewell(self);
+    }
 }
 
 /* --- input --- */
@@ -212,7 +274,7 @@ static bool client_step(void *ud, struct span *input)
     }
     amqp_consumers_flush(self); /* first: acks may make room for the publishes after them */
     amqp_sender_flush(self->sender);
-    return gateway->is_woken || end_step(self);
+    return gateway->is_woken || farewell_step(self) || end_step(self);
 }
 
 static void client_input(void *ud, struct span *input, struct payload *owner)
@@ -346,7 +408,11 @@ static void client_tick(struct wheel_timer *timer, void *ud)
         conn_fail(conn, ERR_TIMEOUT, "the handshake");
     } else if (is_abandoned && ending_ms >= LINGER_MS && !linger(self)) {
         conn_abort(conn);
-    } else if (self->awaits_close_ok && ending_ms >= CLOSE_OK_MS) {
+    } else if (self->farewell.size != 0 && ending_ms >= FAREWELL_MS) {
+        send_farewell(self);
+        gateway_wake(&self->gateway);
+    } else if (self->awaits_close_ok && self->farewell.size == 0 &&
+               now_ms >= self->farewell_ms + CLOSE_OK_MS) {
         self->awaits_close_ok = false;
         conn_break(conn);
     } else if (oldest_ms != UINT64_MAX || !list_is_empty(&self->busy)) {
@@ -384,6 +450,8 @@ static void client_closed(void *ud)
     amqp_sender_destroy(&self->sender);
     amqp_channels_free(self);
     gateway_call_end(&self->call);
+    gateway_call_end(&self->ending);
+    buf_release(&self->farewell);
     amqp_owned_destroy(&self->owned);
     gateway_consumers_release(&self->members);
     amqp_input_release(&self->input);
@@ -411,6 +479,7 @@ static void client_begin(void *state, struct session *session)
     session->has_marked_corrs = true;
     gateway_begin(&self->gateway, session, &protocol);
     gateway_call_begin(&self->call, &self->gateway, NULL);
+    gateway_call_begin(&self->ending, &self->gateway, queue_ended);
     self->amqp = state;
     self->amqp->connections++;
     self->stage_ms = amqp_now_ms(self);

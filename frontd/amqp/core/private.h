@@ -70,6 +70,11 @@ struct amqp_client {
     bool has_global_prefetch; /* whatever its flag says */
     bool awaits_close_ok;
     bool owes_close_ok;
+    bool is_closed_by_server;
+    struct buf farewell;        /* connection.close, until the client's queues have ended */
+    uint64_t farewell_ms;       /* when the last one was sent */
+    struct gateway_call ending; /* of the exclusive queues */
+    bool has_ended_owned;       /* before the farewell */
     /* output.c */
     uint64_t queued_total; /* bytes of output since the start */
     /* channel.c */
@@ -168,7 +173,7 @@ static inline uint64_t amqp_now_ms(const struct amqp_client *client)
 /* --- client.c and handshake.c --- */
 
 /* Close the connection with an exception; `cause` is a method, or 0. What was read is still done.
- * Allowed everywhere. */
+ * The client is told when its exclusive and auto-delete queues have ended. Allowed everywhere. */
 void amqp_close(struct amqp_client *self, enum amqp_code code, uint32_t cause, const char *text);
 /* Take the protocol header. Returns false if there is no input. */
 bool amqp_handshake_begin(struct amqp_client *self, struct span *input);
