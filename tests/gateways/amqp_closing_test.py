@@ -60,5 +60,20 @@ def test_a_client_hears_of_the_close_even_if_its_queues_cannot_end(_: Node) -> N
             assert wire.read(Connection.Close).reply_code == 540
 
 
+def test_a_transaction_is_refused_by_the_limit_that_it_has_met(node: Node) -> None:
+    tiny, large = message("tx", "x"), message("tx", bytes(13 << 20))
+    with Wire(node) as wire:
+        wire.declare("tx")
+        wire.call(Tx.Select())
+        wire.send(tiny)
+        wire.call(Tx.Commit())
+        for publishes, words in (tiny * 250_001, "250000 messages"), (large * 5, "64 MiB"):
+            wire.send(publishes)
+            assert f"more than {words} in" in wire.read(Channel.Close).reply_text
+            wire.send(Channel.CloseOk())
+            wire.call(Channel.Open())
+            wire.call(Tx.Select())
+
+
 if __name__ == "__main__":
     main(globals(), "--amqp-port", "0")

@@ -498,5 +498,5 @@ void amqp_channels_free(struct amqp_client *client)
         channel_free(self);
     }
     hash64_destroy(&client->channels);
-    INVARIANT(client->command_bytes == 0 && client->tx_bytes == 0);
+    INVARIANT(client->command_bytes == 0 && client->tx_bytes == 0 && client->tx_count == 0);
 }

@@ -86,6 +86,7 @@ struct amqp_client {
     /* publish.c */
     struct amqp_sender *sender;
     uint64_t tx_bytes; /* the part of command_bytes that awaits a commit */
+    uint64_t tx_count; /* these publishes */
     /* Verdicts with a serial above the first, up to the second, have followed a failed publish. */
     uint64_t failed_serial;
     uint64_t failed_until_serial;

@@ -2,7 +2,7 @@
  * publishes are stored first: a crash in between repeats a job, and loses none. */
 #include "frontd/amqp/core/consumer.h"
 
-enum { TX_BYTES_MAX = 64 << 20 };
+enum { TX_MIB_MAX = 64, TX_MESSAGES_MAX = 250000 }; /* for all channels of a connection */
 
 void amqp_tx_select(struct gateway_call *call)
 {
@@ -15,15 +15,28 @@ void amqp_tx_select(struct gateway_call *call)
     amqp_done(self, &(struct amqp_method){.id = AMQP_TX_SELECT_OK});
 }
 
+static void refuse(struct amqp_channel *self, int limit, const char *unit)
+{
+    amqp_fail(
+        self, AMQP_PRECONDITION_FAILED,
+        "more than %d %s in the open transactions of a connection is not supported by Railgun",
+        limit, unit);
+}
+
 void amqp_tx_add(struct amqp_channel *self, struct amqp_command *publish)
 {
-    if (self->client->tx_bytes + amqp_command_cost(publish) > TX_BYTES_MAX) {
-        amqp_fail(self, AMQP_PRECONDITION_FAILED,
-                  "more than 64 MiB in the open transactions of a connection is not supported by "
-                  "Railgun");
+    struct amqp_client *client = self->client;
+    uint64_t sent_bytes = client->tx_bytes - client->tx_count * sizeof(*publish);
+    if (sent_bytes + publish->bytes.size > (uint64_t) TX_MIB_MAX << 20) {
+        refuse(self, TX_MIB_MAX, "MiB");
         return;
     }
-    self->client->tx_bytes += amqp_command_cost(publish);
+    if (client->tx_count == TX_MESSAGES_MAX) {
+        refuse(self, TX_MESSAGES_MAX, "messages");
+        return;
+    }
+    client->tx_count++;
+    client->tx_bytes += amqp_command_cost(publish);
     list_remove(&publish->of_unstored);
     list_move_back(&self->uncommitted, &publish->link);
 }
@@ -31,6 +44,7 @@ void amqp_tx_add(struct amqp_channel *self, struct amqp_command *publish)
 void amqp_tx_drop_publishes(struct amqp_channel *self)
 {
     LIST_POP_EACH (struct amqp_command, publish, &self->uncommitted, link) {
+        self->client->tx_count--;
         self->client->tx_bytes -= amqp_command_cost(publish);
         amqp_command_end(publish);
     }
@@ -42,6 +56,7 @@ static bool store_all(struct amqp_channel *self)
         if (!amqp_publish_committed(self, publish)) {
             return false;
         }
+        self->client->tx_count--;
     }
     return amqp_publishes_are_done(self);
 }
