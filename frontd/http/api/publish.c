@@ -207,17 +207,15 @@ static bool is_false_form(const char *type, struct span body)
     return !has_field;
 }
 
-/* These headers of the request are about the record, unless Railgun-Header-NAME replaces them. */
-static void keep_headers(struct publish *self, struct span body)
+void api_keep_headers(const struct web_call *call, struct span body, struct buf *headers)
 {
     static const char *const names[] = {"Railgun-Header-content-type", "Railgun-Header-traceparent",
                                         "Railgun-Header-tracestate"};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         const char *name = names[i] + strlen("Railgun-Header-");
-        const char *value = web_header(self->call, name);
-        if (value != NULL && !is_false_form(value, body) &&
-            web_header(self->call, names[i]) == NULL) {
-            batch_header_append(&self->headers, span_of(name), span_of(value));
+        const char *value = web_header(call, name);
+        if (value != NULL && !is_false_form(value, body) && web_header(call, names[i]) == NULL) {
+            batch_header_append(headers, span_of(name), span_of(value));
         }
     }
 }
@@ -238,7 +236,7 @@ static bool message_fits(const struct publish *self)
 void publish_add_body(struct publish *self, struct span body)
 {
     size_t given = self->headers.size;
-    keep_headers(self, body);
+    api_keep_headers(self->call, body, &self->headers);
     batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
     if (self->headers.size != given && !message_fits(self)) { /* clients send them unasked */
         self->headers.size = given;
@@ -296,7 +294,7 @@ static void timer_body(struct web_call *call, struct span body)
     run.payload = body;
     run.id = self->id;
     run.key = self->key;
-    keep_headers(self, body);
+    api_keep_headers(self->call, body, &self->headers);
     timer_of_run(&self->record, self->timer_name, &self->when, &run, buf_span(&self->headers));
     web_ask(call, 0, BODY(TIMERS),
             VIEW_WRITE(&self->message, timers, WITH(stream, span_of(web_param(call, "stream"))),

@@ -22,6 +22,9 @@ uint64_t api_batch_bytes(const struct web_call *call, uint64_t bytes_max);
 /* Find the key (Railgun-Key, or the parameter `key`), and append each Railgun-Header-NAME as the
  * field `headers` of a Record or EsMessage. Returns false after web_fail. */
 bool api_key_and_headers(struct web_call *call, struct span *ret_key, struct buf *headers);
+/* Append the request's headers that describe its body or its trace, such as traceparent, in the
+ * same way. A Railgun-Header-NAME of the same name replaces each. */
+void api_keep_headers(const struct web_call *call, struct span body, struct buf *headers);
 /* Check the parameters `key` and `filter`. Returns false after web_fail. */
 bool api_check_keys(struct web_call *call);
 /* Append a list such as 7,10-12 as a field of OffsetRanges. Returns false if it is malformed. */

@@ -23,11 +23,29 @@
 WEB_FILE(topics_openapi, "frontd/http/api/topics.json");
 
 enum { CHANNEL = 1, FRAME_BYTES = 64 << 10, TIMEOUT_MS_MAX = 600000, REPLIES_MAX = 65535 };
+enum { ADDRESS_BYTES = 1024 }; /* more than the server adds to a request */
 
 /* An absent parameter is empty. */
 static struct span param(const struct web_call *call, const char *name)
 {
     return span_or_empty(web_param(call, name));
+}
+
+/* Add the headers of api_keep_headers, unless the message would then exceed a limit: clients send
+ * those headers unasked. */
+static void keep_headers(const struct web_call *call, struct span payload, struct span key,
+                         uint64_t bytes_max, struct buf *headers)
+{
+    struct es_limits limits = es_limits_default();
+    struct es_message message;
+    size_t given = headers->size;
+    api_keep_headers(call, payload, headers);
+    if (headers->size != given &&
+        (es_message_read(buf_span(headers), &limits, &message) != 0 ||
+         es_append_raw_size(param(call, "topic"), payload, key, buf_span(headers),
+                            (struct span){0}) > bytes_max)) {
+        headers->size = given;
+    }
 }
 
 /* Send a frame that is `body`, then the request's body as an EsMessage: as its payload, or as the
@@ -41,8 +59,10 @@ static void ask_with_message(struct web_call *call, uint32_t type, struct buf *b
         es_header_append(&headers, span_of(REPLY_FAILURE_HEADER), reply_failure_cut(call->body));
     }
     if (api_key_and_headers(call, &key, &headers)) {
-        es_append(body, param(call, "topic"), is_failure ? span_of("") : call->body, key,
-                  buf_span(&headers), (struct span){0});
+        struct span payload = is_failure ? span_of("") : call->body;
+        keep_headers(call, payload, key, es_limits_default().message_bytes_max - ADDRESS_BYTES,
+                     &headers);
+        es_append(body, param(call, "topic"), payload, key, buf_span(&headers), (struct span){0});
         web_ask(call, 0, type, buf_span(body));
     }
 }
@@ -140,6 +160,8 @@ static void publish_body(struct web_call *call, struct span piece)
     if (api_is_json_lines(call)) {
         api_lines_add(&self->lines, piece);
     } else {
+        keep_headers(call, piece, self->key, call->frontd->settings->record_bytes_max,
+                     &self->headers);
         add_message(call, piece, self->key);
         self->lines.is_ended = true;
     }

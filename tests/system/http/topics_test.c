@@ -108,6 +108,25 @@ static void reply(struct topics *self, unsigned index, const char *payload, int 
     EXPECT(&responder, path, payload, status, "");
 }
 
+TEST_WITH(topics, messages_requests_and_replies_keep_their_trace)
+{
+    struct caller *sender = &topics->sender;
+    struct caller responder CLOSED_BY(caller_release) = caller_of(topics->node, NODE_FRONTD);
+    char address[512];
+    listen_to(&topics->listener, "topics/price");
+    sender->header = "traceparent: of-message";
+    EXPECT(sender, "topics/price", "fig", 200, "\"matched\":1");
+    caller_await(&topics->listener, "{\"name\": \"traceparent\", \"value\": \"of-message\"}");
+    sender->header = "traceparent: of-request";
+    caller_start(sender, "requests/price?timeout=1m&replies=1", "pear");
+    caller_await(&topics->listener, "\"of-request\"");
+    caller_text(&topics->listener, "reply_to", 0, address);
+    responder.header = "traceparent: of-reply";
+    EXPECT(&responder, STR_FORMAT(600, "replies/%s", address), "42", 204, "");
+    ck_assert_int_eq(caller_finish(sender), 200);
+    ck_assert_ptr_nonnull(strstr(buf_text(&sender->said.out), "\"of-reply\""));
+}
+
 TEST_WITH(topics, a_request_over_http_gets_replies_or_a_fitting_status)
 {
     struct caller *sender = &topics->sender;
