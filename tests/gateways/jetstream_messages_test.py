@@ -5,9 +5,12 @@ import random
 import re
 from typing import Any
 
+from amqp_wire import Wire
+from amqp_wire import message as amqp
 from gateway_node import SEED, Node, main, wait_for
 from jetstream_peer import Message, Peer
 from nats_test import INBOX, Raw, token_of
+from pika.spec import Confirm, Queue  # type: ignore[import]
 
 OF_SUBJECT = "Nats-Expected-Last-Subject-Sequence"
 
@@ -201,6 +204,20 @@ def test_only_their_size_limits_headers(node: Node) -> None:
     assert Raw(node).ask(f"SUB full 1\r\nHPUB full {rest}") == f"HMSG full 1 {rest}"
 
 
+def test_binary_header_values_are_escaped_unless_nats_has_written_them(node: Node) -> None:
+    peer = with_stream(node, "bin")
+    assert publish(peer, "bin.nats", "Own: \x01%") == 1
+    with Wire(node) as wire:
+        wire.call(Queue.Bind(queue="bin", exchange="amq.topic", routing_key="#"))
+        wire.call(Confirm.Select())
+        wire.send(amqp("bin.amqp", "", "amq.topic", message_id="7 %", headers={"City": "Köln"}))
+        assert wire.confirms(1) == [True]
+    assert "Own: \x01%\r\n" in peer.request("$JS.API.DIRECT.GET.bin.bin.nats", "").headers
+    headers = peer.request("$JS.API.DIRECT.GET.bin.bin.amqp", "").headers
+    assert "City: Köln\r\n" in headers, headers
+    assert re.search(r"\namqp: %01[!-~]*%80[!-~]*7%20%25[!-~]*\r", headers), headers
+
+
 def test_long_subjects_reach_exactly_their_subscribers_within_the_rules(node: Node) -> None:
     deep, wide = "l." * 20, "w" * 300
     subjects = [f"{deep}a", f"{deep}b", f"l.{wide}.a-secret-of-many-bytes", "l." * 15 + "l"]
@@ -245,4 +262,4 @@ def test_a_domain_and_a_prefix_lead_to_the_same_account(_: Node) -> None:
 
 
 if __name__ == "__main__":
-    main(globals(), "--nats-port", "0")
+    main(globals(), "--nats-port", "0", "--amqp-port", "0")

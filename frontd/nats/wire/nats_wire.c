@@ -235,6 +235,24 @@ void nats_header_encode(struct buf *out, struct span text, bool is_name)
     }
 }
 
+bool nats_header_is_binary(struct span value)
+{
+    for (size_t i = 0; i < value.size; i++) {
+        if (value.data[i] < ' ' && value.data[i] != '\n' && !is_blank(value.data[i])) {
+            return true;
+        }
+    }
+    return !pb_is_text(value);
+}
+
+void nats_header_encode_binary(struct buf *out, struct span value)
+{
+    for (size_t i = 0; i < value.size; i++) {
+        uint8_t byte = value.data[i];
+        buf_printf(out, byte <= ' ' || byte == '%' || byte >= 0x7f ? "%%%02X" : "%c", byte);
+    }
+}
+
 /* Clients fail on a status that does not begin with three digits. */
 static bool is_status(struct span name, struct span value)
 {
