@@ -127,7 +127,7 @@ void budget_leave(struct conn *self)
     list_remove(&self->claim.link);
 }
 
-/* Each byte that arrives moves the sender's deadline. Input that is finished frees its reservation. */
+/* Each byte that arrives moves the sender's deadline. Finished input frees its reservation. */
 static void note_progress(struct conn *self, uint64_t arrived, uint64_t size)
 {
     struct conn_budget *budget = &self->set->budget;

@@ -16,10 +16,10 @@
 
 struct conn;
 
-/* The protocol keeps `arrived` bytes of unfinished input, which is finished at `size` bytes. Returns
- * false if it must leave further input untaken; on_input is called when that changes. Call it before
- * taking input, and before on_input returns. The protocol must limit `size`, and must count the
- * bytes with conn_keep_input, too. */
+/* The protocol keeps `arrived` bytes of unfinished input, which is finished at `size` bytes.
+ * Returns false if it must leave further input untaken; on_input is called when that changes. Call
+ * it before taking input, and before on_input returns. The protocol must limit `size`, and must
+ * count the bytes with conn_keep_input, too. */
 bool budget_ask(struct conn *conn, uint64_t arrived, uint64_t size);
 /* Since when the connection waits for memory; UINT64_MAX if it does not wait. */
 uint64_t budget_waits_since_ms(const struct conn *conn);

@@ -1,5 +1,5 @@
-/* lobby: see the header. Owns the waiting sockets. Must never read from them, nor let the clients of
- * one address take anything from those of another. */
+/* lobby: see the header. Owns the waiting sockets. Must never read from them, nor let the clients
+ * of one address take anything from those of another. */
 #include "frontd/conn/lobby.h"
 
 #include "common/base/err.h"

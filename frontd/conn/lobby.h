@@ -10,7 +10,7 @@
 
 #include "frontd/base/frontd.h"
 
-/* Takes the socket back. `result` is that of limits_enter; ERR_QUOTA if it could not wait longer. */
+/* Takes the socket back. `result` is that of limits_enter; ERR_QUOTA if it is turned away. */
 typedef void lobby_leave_fn(void *ud, int fd, const union address *address, int result);
 
 /* All connections must have left before the owner ends. */

@@ -93,7 +93,8 @@ def test_any_password_is_no_login_only_while_logins_are_off(node: Node) -> None:
     with Node("--amqp-port", "0", env=env) as trial:
         signed = pika.BasicProperties(user_id="app")
         assert Link(trial, "secret", "app").may("basic_publish", "", "any", "x", signed)
-        run("curl", "-sf", "--noproxy", "*", f"app:secret@{trial.address('amqp_monitor')}/api/queues")
+        url = f"app:secret@{trial.address('amqp_monitor')}/api/queues"
+        run("curl", "-sf", "--noproxy", "*", url)
         token = user(trial, "visitor", "allow ensure stream:lobby")
         bind(trial, "visitor", "app", "secret")
         assert is_turned_away(403, trial, "wrong", "app")

@@ -12,8 +12,9 @@ from amqp_wire import Wire, message, method, raw
 from gateway_cluster import enter_network
 from gateway_node import PATIENCE, Node, Skipped, main, run, wait_for
 from nats_link import Link
+from pika import BasicProperties  # type: ignore[import]
 from pika.frame import Header  # type: ignore[import]
-from pika.spec import Basic, BasicProperties, Channel, Confirm, Connection, Tx  # type: ignore[import]
+from pika.spec import Basic, Channel, Confirm, Connection, Tx  # type: ignore[import]
 
 MIB = 1 << 20
 PIECE = 1 << 16
