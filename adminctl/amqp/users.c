@@ -20,7 +20,7 @@
 enum { CONFIGURE, WRITE, READ, PERMISSIONS };
 static const char *const FIELDS[PERMISSIONS] = {"configure", "write", "read"};
 
-/* A user's permissions in its vhost. */
+/* A user's permissions in one vhost. */
 struct grant {
     struct definitions *file;
     const char *user;
@@ -128,8 +128,29 @@ static bool is_left_out(struct definitions *file, const char *user)
     return definitions_skip(file, (struct part){"user", user, NULL}) || strcmp(user, "guest") == 0;
 }
 
-static void collect_grants(struct definitions *file, const char *vhost, struct hash *grants)
+/* Add the rules for a further vhost to those of the user, each with the namespace in front. */
+static void add_guest_rules(struct grant *self, const struct grant *further)
 {
+    LOCAL_BUF(namespace_);
+    (void) definitions_namespace(self->file, further->vhost, &namespace_); /* returns its text */
+    for (struct span rest = buf_span(&further->rules); rest.size != 0;) {
+        struct span target = str_take(&rest, '\0');
+        struct span effect = str_take(&target, ' ');
+        struct span verb = str_take(&target, ' ');
+        buf_printf(&self->rules, "%.*s %.*s %s/%.*s%c", (int) effect.size, effect.data,
+                   (int) verb.size, verb.data, buf_text(&namespace_), (int) target.size,
+                   target.data, '\0');
+    }
+}
+
+/* A user belongs to the namespace of the first vhost in which it has permissions. */
+static void collect_grants(struct definitions *file, const char *vhost, struct hash *by_user)
+{
+    if (json_object_get(file->by_vhost, vhost) == NULL ||
+        definitions_skip(file, (struct part){"vhost", vhost, NULL})) {
+        return;
+    }
+    struct hash *grants = hash_new();
     ITEM_EACH (item, json_object_get(file->by_vhost, vhost), "permissions") {
         const struct part part = {"permission", item_text(item, "user"), vhost};
         struct grant *grant = hash_get(grants, span_of(part.name));
@@ -137,9 +158,7 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
             continue;
         }
         if (grant != NULL) {
-            definitions_refuse(file, part,
-                               "user '%s' can have only one vhost, and has '%s' already", part.name,
-                               grant->vhost);
+            definitions_refuse(file, part, "the permissions of user '%s' come twice", part.name);
             continue;
         }
         grant = MEM_NEW(struct grant);
@@ -149,10 +168,21 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
     }
     ITEM_EACH (item, json_object_get(file->by_vhost, vhost), "topic_permissions") {
         struct grant *grant = hash_get(grants, span_of(item_text(item, "user")));
-        if (grant != NULL && grant->vhost == vhost) {
+        if (grant != NULL) {
             put_topic_denials(grant, item);
         }
     }
+    HASH_EACH (struct grant, grant, grants) {
+        struct grant *first = hash_get(by_user, span_of(grant->user));
+        if (first == NULL) {
+            (void) hash_put(by_user, span_of(grant->user), grant); /* it is new */
+            continue;
+        }
+        add_guest_rules(first, grant);
+        buf_release(&grant->rules);
+        mem_free(grant);
+    }
+    hash_destroy(&grants);
 }
 
 /* --- users --- */
@@ -275,9 +305,10 @@ int import_plan_users(struct import *self, struct ctl *ctl)
     struct definitions *file = &self->file;
     struct hash *grants = hash_new();
     struct users *users = users_new();
+    collect_grants(file, "/", grants); /* first, because a client's `/` is its user's namespace */
     for (void *at = json_object_iter(file->by_vhost); at != NULL;
          at = json_object_iter_next(file->by_vhost, at)) {
-        if (!definitions_skip(file, (struct part){"vhost", json_object_iter_key(at), NULL})) {
+        if (strcmp(json_object_iter_key(at), "/") != 0) {
             collect_grants(file, json_object_iter_key(at), grants);
         }
     }

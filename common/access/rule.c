@@ -3,6 +3,7 @@
 #include "common/access/rule.h"
 
 #include "common/base/json.h"
+#include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
 
@@ -127,6 +128,22 @@ static bool subject_read(struct span text, struct pattern *out)
 
 /* --- rules --- */
 
+/* Cut off the namespace before the kind, if there is one. */
+static const char *namespace_cut(struct span *text, struct rule *rule)
+{
+    if (span_find(*text, '/') >= span_find(*text, ':')) {
+        return NULL;
+    }
+    rule->namespace_ = str_take(text, '/');
+    if (name_check(rule->namespace_) != NULL) {
+        return "the namespace before / is no valid name";
+    }
+    return span_begins_with(*text, span_of("stream:")) ||
+                   span_begins_with(*text, span_of("exchange:"))
+               ? NULL
+               : "only stream: and exchange: can follow a namespace";
+}
+
 /* Sets the kind, and the texts of both patterns. */
 static const char *target_split(struct span text, struct rule *rule)
 {
@@ -205,7 +222,11 @@ const char *rule_read(struct span text, struct rule *ret_rule)
         }
         rule.verbs |= found;
     }
-    const char *problem = target_split(text, &rule);
+    const char *problem = namespace_cut(&text, &rule);
+    if (problem != NULL) {
+        return problem;
+    }
+    problem = target_split(text, &rule);
     problem = problem != NULL ? problem : target_read(&rule);
     if (rule.is_deny && rule.kind == RULES_STREAM && (rule.verbs & ACCESS_SUB) != 0) {
         rule.verbs |= ACCESS_CONSUME; /* a consumer gets the same records */

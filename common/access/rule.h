@@ -12,7 +12,8 @@ enum { RULE_KIND_COUNT = RULES_EXCHANGE + 1 };
 struct rule {
     struct pattern name; /* the first member, because the index returns it */
     struct pattern group;
-    const char *text; /* borrowed; the patterns point into it */
+    const char *text;       /* borrowed; the patterns point into it */
+    struct span namespace_; /* see guest_rules.h; empty: the user's own */
     uint32_t verbs;
     enum rules_kind kind;
     bool is_deny;

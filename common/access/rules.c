@@ -4,6 +4,7 @@
 
 #include "common/access/acls.h"
 #include "common/access/group_index.h"
+#include "common/access/guest_rules.h"
 #include "common/access/reserved.h"
 #include "common/access/rule.h"
 #include "common/access/rule_names.h"
@@ -62,8 +63,10 @@ static struct rules *rules_make(char *const *texts, size_t count, const Railgun_
 
 struct rules *rules_of_user(const Railgun__User *user)
 {
-    bool has_only_roles = user->n_roles != 0 && user->n_rules + user->n_acls == 0;
-    return has_only_roles ? NULL : rules_make(user->rules, user->n_rules, user);
+    LOCAL_BUF(room);
+    Railgun__User home = guest_rules_pick(user, span_of(""), &room);
+    bool has_only_roles = home.n_roles != 0 && home.n_rules + home.n_acls == 0;
+    return has_only_roles ? NULL : rules_make(home.rules, home.n_rules, &home);
 }
 
 struct rules *rules_new(char *const *texts, size_t count)

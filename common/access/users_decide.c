@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/access/draft.h"
+#include "common/access/guest_rules.h"
 #include "common/access/roles.h"
 #include "common/access/rules.h"
 #include "common/access/scram.h"
@@ -15,6 +16,7 @@
 #include "common/base/name.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"
+#include "common/wire/mode.h"
 #include "common/wire/old_levels.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -96,6 +98,25 @@ static bool has_earlier_rules(const Railgun__Access *change)
            (!change->has_earlier_rules && change->token != NULL && change->token->has_created_us);
 }
 
+static int check_guest_rules(struct draft *draft)
+{
+    const Railgun__User *user = &draft->user;
+    if (!guest_rules_exist(user->rules, user->n_rules)) {
+        return 0;
+    }
+    if (draft->level < CLUSTER_LEVEL_SEVEN) {
+        return draft_refuse(draft, ERR_UNSUPPORTED, GUEST_RULES_OF_LEVEL_7);
+    }
+    if ((user_verbs(user) & ACCESS_OPERATE) != 0) {
+        return draft_refuse(draft, ERR_BAD_REQUEST,
+                            "an operator's rules hold in all namespaces: leave out the namespace");
+    }
+    return guest_rules_admit(user, span_of(user->namespace_))
+               ? draft_refuse(draft, ERR_BAD_REQUEST,
+                              "a rule names the user's own namespace: leave that out")
+               : 0;
+}
+
 static int set_roles(struct draft *draft, const Railgun__Access *change)
 {
     Railgun__User *user = &draft->user;
@@ -128,7 +149,7 @@ static int set_roles(struct draft *draft, const Railgun__Access *change)
         return draft_refuse(draft, ERR_UNSUPPORTED,
                             "a user with over 16 rules, a prefix, txn: or subject:");
     }
-    return 0;
+    return check_guest_rules(draft);
 }
 
 /* Keep the tokens that have not expired, in an array with room for one more. */

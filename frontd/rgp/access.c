@@ -8,6 +8,7 @@
 
 #include "common/access/acls.h"
 #include "common/access/binding.h"
+#include "common/access/guest_rules.h"
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -231,12 +232,15 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     if (name != NULL && user == NULL) {
         return frame_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
-    struct rules *rules =
-        user != NULL ? users_rules(catalog_users(self->frontd->catalog), user) : NULL;
-    uint32_t verbs = user != NULL ? user_verbs(user) : self->who.verbs;
+    bool is_guest = user != NULL && guest_rules_admit(user, self->namespace_);
+    __attribute__((cleanup(rules_destroy))) struct rules *rules =
+        is_guest       ? guest_rules_new(user, self->namespace_)
+        : user != NULL ? rules_ref(users_rules(catalog_users(self->frontd->catalog), user))
+                       : NULL;
+    uint32_t verbs = is_guest ? 0 : user != NULL ? user_verbs(user) : self->who.verbs;
     const struct named_rules named = {
         rules, self->frontd->catalog,
-        user != NULL ? span_of_field(user->namespace_) : self->namespace_, false};
+        user != NULL && !is_guest ? span_of_field(user->namespace_) : self->namespace_, false};
     if (wish.kind == RULES_SUBJECT && !rules_have(rules, RULES_SUBJECT)) {
         return frame_refuse(self, view, ERR_BAD_REQUEST,
                             "the user has no subject: rules: ask about a topic or a stream");

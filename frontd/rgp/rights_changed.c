@@ -1,6 +1,7 @@
 /* rights_changed: see the header. Owns nothing. Must never end what is still allowed. */
 #include "frontd/rgp/rights_changed.h"
 
+#include "common/access/guest_rules.h"
 #include "common/access/users.h"
 #include "common/base/err.h"
 
@@ -22,7 +23,8 @@ static bool keeps_namespace(const struct session *session)
     }
     const Railgun__User *user =
         users_find(catalog_users(session->frontd->catalog), span_of(session->who.user));
-    return user != NULL && span_is(session->namespace_, user->namespace_);
+    return user != NULL && (span_is(session->namespace_, user->namespace_) ||
+                            guest_rules_admit(user, session->namespace_));
 }
 
 static void check_consumers(struct session *session)

@@ -2,6 +2,7 @@
  * credential expires. */
 #include "frontd/session/auth.h"
 
+#include "common/access/guest_rules.h"
 #include "common/access/password.h"
 #include "common/access/principal.h"
 #include "common/access/users.h"
@@ -18,7 +19,9 @@
 #include "frontd/conn/listener.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/away.h"
+#include "frontd/session/namespace_choice.h"
 #include "frontd/session/proof.h"
+#include "frontd/session/quotas.h"
 #include "frontd/session/removal.h"
 
 enum {
@@ -200,15 +203,22 @@ static void forget_credential(struct identity *who)
     who->token_id[0] = '\0';
 }
 
+/* Take the user's rights in the session's namespace. */
 static void take_rights(struct session *session, const Railgun__User *user)
 {
     struct identity *who = &session->who;
-    struct rules *rules =
-        rules_narrow(users_rules(catalog_users(session->frontd->catalog), user), who->narrowing);
-    bool is_same = who->verbs == user_verbs(user) && rules_equal(who->rules, rules);
+    bool is_guest =
+        (user_verbs(user) & ACCESS_OPERATE) == 0 && !span_is(session->namespace_, user->namespace_);
+    uint32_t verbs = is_guest ? 0 : user_verbs(user);
+    struct rules *base =
+        is_guest ? guest_rules_new(user, session->namespace_)
+                 : rules_ref(users_rules(catalog_users(session->frontd->catalog), user));
+    struct rules *rules = rules_narrow(base, who->narrowing);
+    bool is_same = who->verbs == verbs && rules_equal(who->rules, rules);
+    rules_destroy(&base);
     rules_destroy(&who->rules);
     who->rules = rules;
-    who->verbs = user_verbs(user);
+    who->verbs = verbs;
     if (!is_same && conn_state(session->conn) != CONN_CONNECTED) {
         session->frontd->rights_changed(session);
     }
@@ -331,13 +341,14 @@ static int greet_user(struct session *session, const Railgun__Hello *hello,
         return result;
     }
     const Railgun__User *user = credential->user;
-    if (!may_use_namespace(user_verbs(user), hello->namespace_, user->namespace_)) {
+    if (!may_use_namespace(user_verbs(user), hello->namespace_, user->namespace_) &&
+        !guest_rules_admit(user, span_of(hello->namespace_))) {
         (void) snprintf(self->detail, sizeof(self->detail), "user %s may use only the namespace %s",
                         user->name, user->namespace_);
         return refuse(credential, self->detail);
     }
-    /* if Hello names a namespace, the caller sets that one afterwards */
     session_set_namespace(session, user->namespace_);
+    session_set_namespace(session, hello->namespace_); /* if Hello names one */
     identity_take(session, credential);
     return 0;
 }
@@ -436,6 +447,23 @@ int auth_greet(struct session *session, const Railgun__Hello *hello, const char 
     }
     credential_release(&credential);
     return result;
+}
+
+int auth_choose_namespace(struct session *session, const char *namespace_)
+{
+    struct frontd *frontd = session->frontd;
+    const Railgun__User *user =
+        users_find(catalog_users(frontd->catalog), span_of_field(session->who.user));
+    if ((session->who.verbs & ACCESS_OPERATE) != 0) {
+        session_set_namespace(session, namespace_);
+        return 0;
+    }
+    if (user == NULL || !guest_rules_admit(user, span_of(namespace_))) {
+        return ERR_DENIED;
+    }
+    session_set_namespace(session, namespace_);
+    take_rights(session, user);
+    return quotas_enter(frontd->quotas, session);
 }
 
 static bool is_same_client(const struct identity *who, const struct credential *credential)

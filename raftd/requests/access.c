@@ -4,6 +4,7 @@
 
 #include "common/access/binding.h"
 #include "common/access/denials.h"
+#include "common/access/guest_rules.h"
 #include "common/access/rules_advice.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -86,6 +87,8 @@ static int check_aims(const struct catalog *catalog, const Railgun__Access *requ
         return 0;
     }
     LOCAL_BUF(flaw);
+    LOCAL_BUF(room);
+    user = guest_rules_pick(&user, span_of(""), &room);
     struct rules *rules = rules_of_user(&user);
     const char *rule = NULL;
     for (size_t i = 0; flaw.size == 0 && i < user.n_rules; i++) {
@@ -118,6 +121,9 @@ int handle_access(struct raftd *self, struct call *call)
     int error = denials_keep(catalog_users(catalog), &request, &rules, &call->detail);
     if (error == 0 && binds_account(&request)) {
         error = level_need_seven(catalog, BINDING_OF_LEVEL_7, &call->detail);
+    }
+    if (error == 0 && guest_rules_exist(request.rules, request.n_rules)) {
+        error = level_need_seven(catalog, GUEST_RULES_OF_LEVEL_7, &call->detail);
     }
     if (error == 0 && !rules_are_changing && !raftd_is_pending(self, span_of(KEY))) {
         error = access_try(catalog, &request, &call->detail);

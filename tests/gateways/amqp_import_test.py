@@ -9,8 +9,8 @@ from typing import Any
 
 import pika  # type: ignore[import]
 import rights_native
-from amqp_access_test import is_turned_away, salted
-from gateway_node import PATIENCE, SEED, Node, main, wait_for
+from amqp_access_test import fails_with, is_turned_away, salted
+from gateway_node import PATIENCE, SEED, Node, main, run, wait_for
 from nats_test import token_of
 from rights_amqp import Link
 
@@ -22,6 +22,12 @@ def run_import(node: Node, content: object, *options: str) -> subprocess.Complet
     file.write_bytes(content if isinstance(content, bytes) else json.dumps(content).encode())
     command = node.command("amqp", "import", str(file), *options)
     return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+
+
+def fails(node: Node, *words: str) -> str:
+    done = subprocess.run(node.command(*words), capture_output=True, text=True, check=False)
+    assert done.returncode != 0
+    return done.stderr
 
 
 def actions(node: Node, content: Json | bytes, *options: str) -> dict[str, str]:
@@ -126,7 +132,7 @@ def test_nothing_changes_until_all_that_is_refused_is_skipped(node: Node) -> Non
     content = people(known=("",) * 3, twice=("",) * 3, keys=("", ".*", ""), old=("",) * 3,
                      binder=("", "^fine$", "^events$"), odd=("^[a-f]+$", "", ""), guest=(".*",) * 3)
     content["users"][3]["password_hash"] = salted("old", "md5")
-    content["permissions"] += [content["permissions"][1] | {"vhost": "second"}]
+    content["permissions"] += [content["permissions"][1]]
     content |= {
         "topic_permissions": [{"user": "keys", "exchange": "amq.topic", "write": "^a",
                                "read": ".*"}],
@@ -141,7 +147,7 @@ def test_nothing_changes_until_all_that_is_refused_is_skipped(node: Node) -> Non
     }
     skips = skips_for(node, content)
     assert {each.removesuffix("@/") for each in skips} == {
-        "user:known", "permission:twice@second", "write:keys", "user:old", "write:binder",
+        "user:known", "permission:twice", "write:keys", "user:old", "write:binder",
         "configure:odd", "queue:it's a log", "queue:native", "queue:differs", "exchange:hash",
         "exchange:inner", "policy:far", "parameter:move", "parameter:default_queue_type",
         "vhost:default",
@@ -149,12 +155,48 @@ def test_nothing_changes_until_all_that_is_refused_is_skipped(node: Node) -> Non
     options = [f"--skip={each}" for each in skips]
     assert run_import(node, content, *options, "--skip=queue:fien").returncode == 2
     assert actions(node, content, *options) == dict.fromkeys(
-        ["fine", "twice", "keys", "binder", "odd"], "created")
+        ["fine", "keys", "binder", "odd"], "created")
     keys = Link(node, "keys", "keys")
     assert keys.may("basic_publish", "", "fine", "x")
     assert not keys.may("basic_publish", "amq.topic", "b", "x")
     assert not Link(node, "binder", "binder").may("basic_publish", "", "fine", "x")
     assert is_turned_away(403, node, "old", "old")
+
+
+def test_one_login_has_its_own_rights_in_each_of_its_vhosts(node: Node) -> None:
+    def link(vhost: str) -> Link:
+        return Link(node, "roamer", "roamer", virtual_host=vhost)
+
+    content = people(roamer=("^home",) * 3)
+    for vhost, name in ("/far", "^far"), ("near", "^near"):
+        may = {"vhost": vhost, "configure": name, "write": ".*", "read": name}
+        content["permissions"].insert(0, content["permissions"][-1] | may)
+    assert actions(node, content) == {"roamer": "created"}
+    assert actions(node, content) == {"roamer": "unchanged"}
+    links = {"home": link("/"), "far": link("/far"), "near": link("near")}
+    for own, each in links.items():
+        assert [name for name in links if each.may("queue_declare", name)] == [own]
+        assert not each.may("queue_purge", "other")
+    assert links["far"].may("basic_publish", "", "far", "x") and links["far"].take("far") == b"x"
+    assert "far" in node.adminctl("-N", "/far", "queue", "ls")
+    assert is_turned_away(530, node, "roamer", "roamer", virtual_host="other")
+    url = f"roamer:roamer@{node.address('amqp_monitor')}/api/queues/near"
+    listed = json.loads(run("curl", "-sf", "--noproxy", "*", url))
+    assert [each["name"] for each in listed] == ["near"]
+    node.adminctl("quota", "set", "near", "--connections=1")
+    assert is_turned_away(530, node, "roamer", "roamer", virtual_host="near")
+
+    node.adminctl("user", "set", "roamer", "--role=admin", "--rule=allow ensure near/stream:new")
+    assert links["near"].may("queue_declare", "new")
+    assert not links["near"].may("queue_declare", "near")  # a role holds only at home
+    assert "yes" in node.adminctl("-N", "near", "auth", "can-i", "ensure", "stream:new",
+                                  "--user", "roamer")
+    assert fails_with("320", lambda: links["far"].connection.sleep(PATIENCE))
+    for role, target, words in [("read", "default/stream:a", "own namespace"),
+                                ("read", "near/topic:a", "only stream: and exchange:"),
+                                ("operator", "near/stream:a", "all namespaces")]:
+        assert words in fails(node, "user", "set", "roamer", "--role", role,
+                              "--rule", f"deny pub {target}")
 
 
 def test_a_quota_of_the_last_vhost_stops_the_first_one_too(node: Node) -> None:

@@ -10,6 +10,7 @@
 #include "frontd/login/certificate.h"
 #include "frontd/login/passwords.h"
 #include "frontd/session/audit.h"
+#include "frontd/session/namespace_choice.h"
 
 #define PROTOCOL_HEADER span_make("AMQP\0\0\x09\x01", 8)
 #define GUEST           "guest"
@@ -198,15 +199,15 @@ static void open_vhost(struct amqp_client *self, struct span vhost)
     if (vhost.size != 0 && !span_is(vhost, "/")) {
         amqp_name_encode(&namespace_, vhost);
     }
-    if (namespace_.size != 0 && !span_equal(buf_span(&namespace_), session->namespace_)) {
-        if ((session->who.verbs & ACCESS_OPERATE) == 0) {
-            const char *text = STR_FORMAT(600, "access to vhost '%s' refused for user '%s'",
-                                          self->vhost, self->login);
-            audit_refusal(session, "login refused", NULL, text);
-            amqp_close(self, AMQP_NOT_ALLOWED, AMQP_CONNECTION_OPEN, text);
-            return;
-        }
-        session_set_namespace(session, buf_text(&namespace_));
+    bool is_other = namespace_.size != 0 && !span_equal(buf_span(&namespace_), session->namespace_);
+    int error = is_other ? auth_choose_namespace(session, buf_text(&namespace_)) : 0;
+    if (error != 0) {
+        const char *text =
+            STR_FORMAT(660, "access to vhost '%s' refused for user '%s'%s", self->vhost,
+                       self->login, error == ERR_QUOTA ? ": connection limit is reached" : "");
+        audit_refusal(session, "login refused", NULL, text);
+        amqp_close(self, AMQP_NOT_ALLOWED, AMQP_CONNECTION_OPEN, text);
+        return;
     }
     self->stage = AMQP_SERVES;
     amqp_send_on_zero(self, &(struct amqp_method){.id = AMQP_CONNECTION_OPEN_OK});
