@@ -123,7 +123,9 @@ void lobby_enter(struct lobby *self, int fd, const union address *address, lobby
         on_leave(ud, fd, address, result);
         return;
     }
-    line = line != NULL ? line : line_new(self, &from);
+    if (line == NULL) {
+        line = line_new(self, &from);
+    }
     struct guest *guest = MEM_NEW(struct guest);
     *guest =
         (struct guest){.line = line, .fd = fd, .address = *address, .on_leave = on_leave, .ud = ud};
