@@ -12,6 +12,7 @@
 #ifndef FRONTD_CONN_BUDGET_H
 #define FRONTD_CONN_BUDGET_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct conn;
