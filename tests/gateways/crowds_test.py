@@ -11,6 +11,8 @@ from itertools import chain, pairwise
 from amqp_wire import Wire, message, method, raw
 from gateway_cluster import enter_network
 from gateway_node import PATIENCE, Node, Skipped, main, run, wait_for
+from kafka_settings_test import create
+from kafka_wire_test import Client, batch
 from nats_link import Link
 from pika import BasicProperties  # type: ignore[import]
 from pika.frame import Header  # type: ignore[import]
@@ -94,6 +96,16 @@ def test_large_messages_of_nats_take_turns(_: Node) -> None:
 
     with small_node("--nats-port", "0", RAILGUN_FRONTD_TIMEOUTS_FRAME="1m") as node:
         all_at_once(publish)
+
+
+def test_large_requests_of_kafka_take_turns(_: Node) -> None:
+    def produce() -> None:
+        assert Client(node).produce("files", records)[0] == 0
+
+    records = batch(bytes(2 * MIB))
+    with small_node("--kafka-port", "0", RAILGUN_FRONTD_TIMEOUTS_FRAME="1m") as node:
+        create(node, "files", 1, {"max.message.bytes": str(3 * MIB)})
+        all_at_once(produce)
 
 
 def test_logins_from_one_address_wait_for_their_turn(_: Node) -> None:

@@ -4,6 +4,7 @@
 
 #include "common/base/rand.h"
 
+#include "frontd/conn/budget.h"
 #include "frontd/conn/encrypted.h"
 #include "frontd/kafka/core/brokers.h"
 #include "frontd/kafka/core/producers.h"
@@ -57,6 +58,13 @@ static bool is_complete(const struct kafka_client *self)
     return self->gateway.partial.size == read_header(self).size;
 }
 
+static bool ask_budget(const struct kafka_client *self)
+{
+    uint64_t arrived = self->gateway.partial.size;
+    uint64_t size = arrived >= LENGTH_SIZE ? read_header(self).size : 0;
+    return budget_ask(self->gateway.conn, arrived, size > arrived ? size : 0);
+}
+
 /* Collect the next request. A large one must wait for the login after its first part. */
 static bool take_input(struct kafka_client *self, struct span *input)
 {
@@ -77,8 +85,9 @@ static bool take_input(struct kafka_client *self, struct span *input)
     if (size == 0) {
         return false;
     }
-    if (!conn_keep_input(conn, kept_bytes(self) + size)) {
-        conn_fail(conn, ERR_OVERLOADED, "too much is being received at once");
+    /* beyond the limit, a connection has one request at a time */
+    if ((!conn_keep_input(conn, kept_bytes(self) + size) && self->call_count != 0) ||
+        !ask_budget(self)) {
         return false;
     }
     struct buf *partial = &self->gateway.partial;
@@ -244,6 +253,7 @@ static void client_input(void *ud, struct span *input, struct payload *owner)
     (void) gateway_work(&self->gateway, input);
     /* take_input enforces the limit */
     (void) conn_keep_input(conn, kept_bytes(self));
+    (void) ask_budget(self);
     if (self->gateway.partial.size != 0 && !wheel_timer_is_running(&self->timer)) {
         self->arrived_bytes = 0;
         loop_timer_start(self->kafka->frontd->loop, &self->timer,
@@ -251,8 +261,9 @@ static void client_input(void *ud, struct span *input, struct payload *owner)
     }
     if (may_be_stuck(self)) {
         loop_timer_start(self->kafka->frontd->loop, &self->timer, STUCK_MS);
-    } else if (self->gateway.partial.size == 0 && conn_state(conn) != CONN_CONNECTED &&
-               self->login != LOGIN_REFUSED) {
+    } else if ((self->gateway.partial.size == 0 || input->size != 0) &&
+               conn_state(conn) != CONN_CONNECTED && self->login != LOGIN_REFUSED) {
+        /* nothing is missing, or this frontd does not read */
         wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
     }
 }
