@@ -455,7 +455,7 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Records that the object store has lost, and that were not uploaded again.");
     metrics_put(out, "railgun_seal_behind_seconds", seal_behind_s(logd),
                 "How long the journal has been over twice its goal.");
-    metrics_put(out, "railgun_outbox_bytes", logd->outbox_bytes,
+    metrics_put(out, "railgun_outbox_bytes", logd->outboxes.bytes,
                 "Memory for outputs of transactions that wait for their targets.");
     metrics_put(out, "railgun_outbox_stuck_streams", stuck,
                 "Streams whose outputs a target has refused for 30 s.");

@@ -350,7 +350,7 @@ static void logd_turn_end(void *ud)
         self->look_for_unused_files = false;
         release_note(self->release);
     }
-    journal_keep_free(self->journal, OUTBOX_DISK_COPIES * self->outbox_bytes);
+    journal_keep_free(self->journal, OUTBOX_DISK_COPIES * self->outboxes.bytes);
     logd_tell_room(self);
     fitness_turn(self->fitness);
     ends_flush(self);
@@ -736,6 +736,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->dir_fd = -1;
     self->lock_fd = -1;
     list_init(&self->dirty);
+    list_init(&self->outboxes.targets);
     list_init(&self->passes);
     list_init(&self->end_watchers);
     list_init(&self->configs);

@@ -32,6 +32,7 @@
 #include "common/wire/mode.h"
 #include "common/wire/packed_summary.h"
 #include "logd/base/logd.h"
+#include "logd/base/outboxes.h"
 
 enum {
     LOGD_CATALOG_WAIT_MS = 2000,
@@ -222,10 +223,9 @@ struct logd {
     struct remote_streams *remote_streams;
     struct dead_answers *dead_answers;
     struct forwarder *forwarder;
-    uint64_t outbox_bytes;   /* memory of the outboxes of all streams */
+    struct outboxes outboxes;
     uint64_t counting_work;  /* bytes that were read in this turn to learn sizes */
     struct ranges *refusing; /* by log group: when it has last refused outputs; NULL: none has */
-    bool has_outboxes;       /* it has led a stream with transactions since it started */
     /* by link id: a table of the streams that had members of that link, by log group */
     struct hash64 *links;
 

@@ -14,9 +14,9 @@
 
 enum { OUTPUT_OVERHEAD_BYTES = 256 }; /* memory of an output besides its batch */
 
-void outbox_init(struct outbox *self, uint64_t *node_bytes)
+void outbox_init(struct outbox *self, struct outboxes *all)
 {
-    *self = (struct outbox){.node_bytes = node_bytes};
+    *self = (struct outbox){.all = all};
     list_init(&self->targets);
 }
 
@@ -123,11 +123,13 @@ static struct outbox_target *target_get(struct outbox *self, uint64_t log_group,
     struct outbox_target *target = outbox_find(self, log_group);
     if (target == NULL) {
         target = MEM_NEW(struct outbox_target);
+        target->outbox = self;
         target->log_group = log_group;
         target->id = uuid;
         list_init(&target->outputs);
         list_init(&target->kept);
         list_push_back(&self->targets, &target->node);
+        list_push_back(&self->all->targets, &target->in_all);
         self->index = self->index != NULL ? self->index : hash64_new();
         (void) hash64_put(self->index, log_group, target); /* the key is new */
     }
@@ -150,7 +152,7 @@ static struct outbox_share *share_get(struct outbox_target *target, uint64_t gro
 static void count_bytes(struct outbox *self, struct outbox_target *target, uint64_t group_id,
                         uint64_t bytes)
 {
-    *self->node_bytes += bytes;
+    self->all->bytes += bytes;
     self->bytes += bytes;
     target->bytes += bytes;
     if (group_id != 0) {
@@ -179,7 +181,7 @@ static void kept_add(struct outbox *self, struct outbox_target *target, struct o
     struct outbox_output *own = mem_copy(&run, sizeof(run));
     list_push_back(&target->kept, &own->node);
     self->kept_bytes += memory_of(own);
-    *self->node_bytes += memory_of(own); /* the database saves it, like an output that waits */
+    self->all->bytes += memory_of(own); /* the database saves it, like an output that waits */
 }
 
 /* Drop the runs that are uploaded, and those that exceed the limit. */
@@ -190,7 +192,7 @@ static void kept_drop(struct outbox *self, struct outbox_target *target, uint64_
             break;
         }
         self->kept_bytes -= memory_of(run);
-        *self->node_bytes -= memory_of(run);
+        self->all->bytes -= memory_of(run);
         list_remove(&run->node);
         slice_release(&run->batch);
         mem_free(run);
@@ -251,6 +253,7 @@ static void target_prune(struct outbox *self, struct outbox_target *target)
     if (kept == 0 && list_is_empty(&target->outputs) && list_is_empty(&target->kept)) {
         (void) hash64_remove(self->index, target->log_group); /* returns the target */
         list_remove(&target->node);
+        list_remove(&target->in_all);
         mem_free(target->shares);
         mem_free(target);
     }

@@ -11,6 +11,7 @@
 #include "common/base/list.h"
 #include "common/base/payload.h"
 #include "common/base/uuid.h"
+#include "logd/base/outboxes.h"
 #include "logd/base/retry.h"
 
 /* In an entry whose outputs belong to no group. No group has this ID. */
@@ -76,6 +77,8 @@ struct outbox_progress {
 
 struct outbox_target {
     struct list node;
+    struct list in_all;
+    struct outbox *outbox;
     uint64_t log_group;
     struct uuid id;
     uint64_t revision;   /* the catalogue had the target at this revision */
@@ -105,15 +108,15 @@ struct outbox {
     struct hash64 *index; /* the targets by log group; NULL: there has been none */
     uint64_t bytes;       /* of the outputs that wait */
     uint64_t kept_bytes;
-    uint64_t *node_bytes; /* of all outboxes */
-    uint64_t dropped;     /* records whose targets were removed */
+    struct outboxes *all;
+    uint64_t dropped; /* records whose targets were removed */
     /* By log group: the offset after the newest output or dead letter there. NULL: none. */
     struct ranges *fed;
     struct outbox_copier *copiers; /* the one that has advanced last comes last */
     unsigned copier_count;
 };
 
-void outbox_init(struct outbox *self, uint64_t *node_bytes);
+void outbox_init(struct outbox *self, struct outboxes *all);
 void outbox_clear(struct outbox *self);
 
 /* Apply the outputs of an EntryTxn. Returns 0 or ERR_BAD_FORMAT. */

@@ -44,7 +44,7 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     list_init(&self->txns.requests);
     list_init(&self->unsaved_link);
     list_init(&self->dirty_link);
-    outbox_init(&self->outbox, &logd->outbox_bytes);
+    outbox_init(&self->outbox, &logd->outboxes);
 }
 
 struct stream *stream_new(struct logd *logd, uint64_t log_group)

@@ -355,7 +355,6 @@ uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
         stream_is_ending(stream)) {
         return UINT64_MAX;
     }
-    stream->logd->has_outboxes = true;
     now_ms = groups_now_ms(groups);
     LIST_EACH (struct outbox_target, each, &stream->outbox.targets, node) {
         again = min_u64(again, target_turn(stream, each, now_ms));
@@ -383,12 +382,9 @@ void outputs_follow(struct stream *stream)
 
 void outputs_catalog_changed(struct logd *logd)
 {
-    bool has_any = logd->has_outboxes || logd->outbox_bytes != 0;
-    STREAM_EACH_WHILE (logd, stream, has_any) {
-        LIST_EACH (struct outbox_target, each, &stream->outbox.targets, node) {
-            retry_reset(&each->progress.retry);
-            logd_mark_dirty(logd, stream);
-        }
+    LIST_EACH (struct outbox_target, target, &logd->outboxes.targets, in_all) {
+        retry_reset(&target->progress.retry);
+        logd_mark_dirty(logd, LIST_ENTRY(target->outbox, struct stream, outbox));
     }
 }
 
@@ -415,8 +411,9 @@ static bool disk_has_room(const struct logd *logd)
 {
     uint64_t free_bytes = 0;
     uint64_t least = logd->options.journal.disk_free_min;
-    return logd->outbox_bytes < GROUP_BYTES_MAX || fs_free_bytes(logd->dir_fd, &free_bytes) != 0 ||
-           logd->outbox_bytes < (free_bytes - min_u64(free_bytes, least)) / FREE_DISK_PARTS;
+    return logd->outboxes.bytes < GROUP_BYTES_MAX ||
+           fs_free_bytes(logd->dir_fd, &free_bytes) != 0 ||
+           logd->outboxes.bytes < (free_bytes - min_u64(free_bytes, least)) / FREE_DISK_PARTS;
 }
 
 bool outputs_have_room(const struct stream *stream, uint64_t log_group)
@@ -425,7 +422,7 @@ bool outputs_have_room(const struct stream *stream, uint64_t log_group)
     if (target == NULL || outbox_after(target, target->progress.stored.index) == NULL) {
         return true;
     }
-    return target->bytes < TARGET_BYTES_MAX && stream->logd->outbox_bytes < NODE_BYTES_MAX &&
+    return target->bytes < TARGET_BYTES_MAX && stream->logd->outboxes.bytes < NODE_BYTES_MAX &&
            disk_has_room(stream->logd);
 }
 

@@ -37,7 +37,7 @@ struct queue {
 
 struct world {
     struct queue queues[STREAMS];
-    uint64_t node_bytes;
+    struct outboxes outboxes;
     uint64_t dice;
     bool keeps;
     unsigned published;
@@ -312,11 +312,12 @@ static void run(uint64_t seed, bool keeps, struct losses *losses)
     struct world world = {.dice = seed * STEPS * 100, .keeps = keeps};
     bool store_loses = false;
     bool mirror_loses = false;
+    list_init(&world.outboxes.targets);
     for (uint8_t i = 0; i < STREAMS; i++) {
         struct queue *queue = &world.queues[i];
         queue->id.bytes[0] = i;
         queue->live.end = queue->stored.end = queue->copied.end = 1;
-        outbox_init(&queue->outbox, &world.node_bytes);
+        outbox_init(&queue->outbox, &world.outboxes);
         read_state(queue);
     }
     for (unsigned i = 0; i < STEPS; i++) {

@@ -10,20 +10,22 @@ enum { GROUP = 70, TARGET = 1025 };
 
 struct box {
     struct outbox outbox;
-    uint64_t node_bytes;
+    struct outboxes all;
     uint64_t index;
 };
 
 static void box_begin(struct box *self)
 {
     *self = (struct box){0};
-    outbox_init(&self->outbox, &self->node_bytes);
+    list_init(&self->all.targets);
+    outbox_init(&self->outbox, &self->all);
 }
 
 static void box_end(struct box *self)
 {
     outbox_clear(&self->outbox);
-    ck_assert_uint_eq(self->node_bytes, 0);
+    ck_assert_uint_eq(self->all.bytes, 0);
+    ck_assert(list_is_empty(&self->all.targets));
 }
 
 /* A transaction for the message after this floor. */
@@ -98,6 +100,19 @@ TEST_WITH(box, a_restore_goes_back_to_the_inputs_of_stored_outputs_that_were_not
     ck_assert_uint_eq(restored_floor(box, 104), 40);
     store(box, 50, 106, 106);
     ck_assert_ptr_null(outbox_find(&box->outbox, TARGET));
+}
+
+TEST_WITH(box, a_target_is_listed_for_the_node_until_it_has_uploaded_its_outputs)
+{
+    add(box, 7);
+    ck_assert_ptr_eq(LIST_PEEK(&box->all.targets, struct outbox_target, in_all),
+                     outbox_find(&box->outbox, TARGET));
+    store(box, 8, 102, 0);
+    ck_assert_uint_eq(restored_floor(box, 100), 7);
+    const struct outbox_target *target = LIST_PEEK(&box->all.targets, struct outbox_target, in_all);
+    ck_assert(target != NULL && target->outbox == &box->outbox);
+    store(box, 9, 103, 103);
+    ck_assert(list_is_empty(&box->all.targets));
 }
 
 TEST(an_answer_confirms_no_more_outputs_than_were_sent)
