@@ -22,6 +22,7 @@ static void put_queue(struct output *out, const Railgun__ListItem *item)
         output_unknown(out, "held");
         output_unknown(out, "consumers");
         output_unknown(out, "dying");
+        output_unknown(out, "letters");
     }
     amqp_show_fields(out, &shown);
     output_text(out, "stream", span_or_empty(item->name));
@@ -31,7 +32,8 @@ static int queue_ls(struct ctl *ctl)
 {
     Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_GROUP, .counts = true,
                              .prefix = borrowed(AMQP_GROUP), WITH(details, true)};
-    listing_set_form(ctl, "name ready:n held:n consumers:n dying:n? type flags arguments:?");
+    listing_set_form(ctl,
+                     "name ready:n held:n consumers:n dying:n? letters:n? type flags arguments:?");
     return ask_list_if(ctl, &request, "list queues", is_queue, put_queue);
 }
 
@@ -40,7 +42,8 @@ const struct command queue_commands[] = {
     {.usage = "adminctl queue ls",
      .summary = "list queues",
      .help = "List the queues of AMQP clients, with the messages that are ready, those that "
-             "consumers hold, and the arguments. DYING counts dead letters that have yet to leave. "
+             "consumers hold, and the arguments. DYING counts dead letters that have yet to leave, "
+             "and LETTERS those that wait for their target. "
              "A queue is a stream: `stream info` shows its bindings, and the other commands for "
              "streams take its name, too.",
      .more_options = listing_both_options,

@@ -62,16 +62,13 @@ static bool matches(struct span pattern, struct span name)
 /* --- checking --- */
 
 /* What follows the key in a refusal; NULL: we obey it, or it is a hint. */
-static const char *key_problem(struct span definition, struct span key, struct amqp_value value)
+static const char *key_problem(struct span key, struct amqp_value value)
 {
-    struct span overflow = amqp_table_find(definition, span_of("overflow")).bytes;
     int64_t min = span_is(key, "delivery-limit") ? INT64_MIN : span_is(key, "expires");
     int64_t number;
-    if (span_is(key, "overflow") && !text_is_among(overflow, "drop-head reject-publish")) {
-        return " other than drop-head or reject-publish" AMQP_UNSUPPORTED;
-    }
-    if (span_is(key, "max-length-bytes") && !span_is(overflow, "reject-publish")) {
-        return " without overflow 'reject-publish'" AMQP_UNSUPPORTED;
+    if (span_is(key, "overflow") &&
+        !text_is_among(value.bytes, "drop-head reject-publish reject-publish-dlx")) {
+        return " must be drop-head, reject-publish or reject-publish-dlx";
     }
     if (text_is_among(key, NUMBER_KEYS)) {
         return !amqp_value_integer(value, &number) ? " must be a whole number"
@@ -102,7 +99,7 @@ bool amqp_policy_check(const struct amqp_policy *self, struct buf *problem)
         return false;
     }
     for (struct span rest = self->definition, key; amqp_table_next(&rest, &key, &value);) {
-        const char *reason = key_problem(self->definition, key, value);
+        const char *reason = key_problem(key, value);
         if (reason != NULL) {
             buf_printf(problem, "%s%s", STR_ESCAPE(64, key), reason);
             return false;

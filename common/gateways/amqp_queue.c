@@ -130,6 +130,28 @@ static bool overflows_by(const struct amqp_declared *self, const char *way)
     return span_is(has_precedence ? of_policy.bytes : amqp_declared_text(self, "x-overflow"), way);
 }
 
+/* As in RabbitMQ, a quorum queue treats reject-publish-dlx like drop-head. */
+static bool rejects_to_exchange(const struct amqp_declared *self)
+{
+    return overflows_by(self, "reject-publish-dlx") && !amqp_queue_is_quorum(self);
+}
+
+static bool refuses_when_full(const struct amqp_declared *self)
+{
+    return overflows_by(self, "reject-publish") || rejects_to_exchange(self);
+}
+
+uint64_t amqp_queue_ready_bytes_below(const struct amqp_declared *self)
+{
+    uint64_t bytes = limit_of(self, "x-max-length-bytes");
+    return bytes != NO_LIMIT && !refuses_when_full(self) ? bytes + 1 : 0;
+}
+
+bool amqp_queue_dead_letters_refused(const struct amqp_declared *self)
+{
+    return rejects_to_exchange(self) && amqp_queue_dead_exchange(self).data != NULL;
+}
+
 bool amqp_queue_keeps_dead_letters(const struct amqp_declared *self)
 {
     return amqp_queue_is_quorum(self) && overflows_by(self, "reject-publish") &&
@@ -269,12 +291,6 @@ static const char *unsupported(const struct amqp_declared *self)
     if (amqp_queue_is_quorum(self) && retry.type != 0 && !span_is(retry.bytes, "disabled")) {
         return "x-delayed-retry-type";
     }
-    if (overflows_by(self, "reject-publish-dlx")) {
-        return "x-overflow 'reject-publish-dlx'";
-    }
-    if (limit_of(self, "x-max-length-bytes") != NO_LIMIT && !overflows_by(self, "reject-publish")) {
-        return "x-max-length-bytes without x-overflow 'reject-publish'";
-    }
     return amqp_queue_dead_key(self).size > AMQP_SHORT_MAX ? DEAD_KEY " with more than 255 bytes"
                                                            : NULL;
 }
@@ -300,12 +316,12 @@ bool amqp_queue_agrees(const struct amqp_declared *wanted, const struct amqp_dec
 
 /* --- the note --- */
 
-static void put_note(struct buf *out, const struct amqp_declared *self)
+void amqp_note_put(struct buf *out, const struct amqp_declared *queue)
 {
     LOCAL_BUF(table);
-    struct span key = amqp_queue_dead_key(self);
-    amqp_put_text_field(&table, "queue", self->name);
-    amqp_put_text_field(&table, "exchange", amqp_queue_dead_exchange(self));
+    struct span key = amqp_queue_dead_key(queue);
+    amqp_put_text_field(&table, "queue", queue->name);
+    amqp_put_text_field(&table, "exchange", amqp_queue_dead_exchange(queue));
     if (key.data != NULL) {
         amqp_put_text_field(&table, "key", key);
     }
@@ -340,7 +356,7 @@ static bool has_grace_period(const struct amqp_declared *self)
 void amqp_queue_put_stream(struct buf *spec, const struct amqp_declared *self)
 {
     LOCAL_BUF(gateway);
-    bool refuses = overflows_by(self, "reject-publish");
+    bool refuses = refuses_when_full(self);
     uint64_t records = refuses ? limit_of(self, "x-max-length") : NO_LIMIT;
     uint64_t bytes = refuses ? limit_of(self, "x-max-length-bytes") : NO_LIMIT;
     amqp_declared_put(&gateway, self,
@@ -349,7 +365,7 @@ void amqp_queue_put_stream(struct buf *spec, const struct amqp_declared *self)
                .retention = RAILGUN__STREAM_SPEC__RETENTION__ACKED, .remove_acked = true,
                .gateway = buf_span(&gateway), WITH(refuse_when_full, refuses),
                WITH(max_records, setting_of(records, SPEC_STREAM_MAX_RECORDS_LIMIT)),
-               /* no record fits into one byte */
+               /* one record in one byte stands for the length 0 */
                WITH(max_bytes, records == 0 ? 1 : setting_of(bytes, SPEC_STREAM_MAX_BYTES_LIMIT)),
                .has_delete_grace_ms = !has_grace_period(self));
 }
@@ -370,11 +386,10 @@ static struct group_spec_view roomy_group(bool is_exclusive)
 void amqp_queue_put_group(struct buf *spec, const struct amqp_declared *self)
 {
     LOCAL_BUF(note);
-    uint64_t length =
-        overflows_by(self, "reject-publish") ? NO_LIMIT : limit_of(self, "x-max-length");
+    uint64_t length = refuses_when_full(self) ? NO_LIMIT : limit_of(self, "x-max-length");
     uint64_t idle_ms = self->owner.size != 0 ? AMQP_ORPHAN_MS : limit_of(self, "x-expires");
     if (amqp_queue_dead_exchange(self).data != NULL) {
-        put_note(&note, self);
+        amqp_note_put(&note, self);
     }
     struct dlq_spec_view dlq = {
         WITH(stream, span_of(note.size != 0 ? AMQP_RELAY_STREAM : "")),

@@ -26,6 +26,11 @@ uint64_t amqp_queue_consumer_timeout_ms(const struct amqp_declared *self); /* 0:
 /* `data` is NULL if it has no dead-letter exchange. */
 struct span amqp_queue_dead_exchange(const struct amqp_declared *self);
 struct span amqp_queue_dead_key(const struct amqp_declared *self); /* likewise */
+/* While the bodies that wait have so many bytes, the first message becomes a dead letter; 0: no
+ * limit. logd reads this limit from `gateway`, because no setting has it. */
+uint64_t amqp_queue_ready_bytes_below(const struct amqp_declared *self);
+/* Does a publish become a dead letter if the full queue refuses it? */
+bool amqp_queue_dead_letters_refused(const struct amqp_declared *self);
 /* Do its dead letters wait for a route? */
 bool amqp_queue_keeps_dead_letters(const struct amqp_declared *self);
 /* Can it end without being deleted? */
@@ -54,6 +59,8 @@ struct amqp_note {
     struct span exchange;
     struct span key; /* `data` is NULL if a message keeps its own */
 };
+/* Append the note of a queue with a dead-letter exchange. */
+void amqp_note_put(struct buf *out, const struct amqp_declared *queue);
 /* Returns false if it is no note. The result borrows from `room`, whose content is replaced. */
 bool amqp_note_read(struct span text, struct buf *room, struct amqp_note *ret_note);
 

@@ -37,6 +37,8 @@ static unsigned of_group_control(struct span body)
         return ALONE | REPEAT_IDEMPOTENT;
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
         return REPEAT_STAMPED | REPEAT_DETACHED;
+    case RAILGUN__GROUP_CONTROL__OP__REPORT: /* an absent queue must not hold up the relay */
+        return group_control_view(body).has_letters ? REPEAT_IDEMPOTENT : ALONE;
     case RAILGUN__GROUP_CONTROL__OP__DISCARD:
     case RAILGUN__GROUP_CONTROL__OP__END:
         return ALONE | REPEAT_REMOVES;

@@ -226,6 +226,9 @@ int handle_credit(struct session *self, const struct frame_view *view, struct pa
     if (channel != NULL) {
         credit_grant(&channel->credit, credit.messages, bytes);
         channel_touch(channel);
+        if (channel->is_queue) { /* the credit may make room for the client's next publish */
+            channels_flush(self->frontd->channels);
+        }
     } else if (subscription != NULL) {
         subscription_grant(subscription, credit.messages, bytes);
     } /* otherwise the channel was cancelled before this frame arrived */

@@ -15,7 +15,6 @@ enum {
     SCAN_WAIT_US = 2000000,
     SCAN_WAIT_SHORT_US = 100000, /* if that holds up a publish that needs no scan */
     SCAN_POLL_MS = 5,
-    ROOM_WAIT_US = 500000, /* for a full queue to remove what it has settled */
 };
 
 #define NO_KEY_MEMORY "memory.keys: logd has no memory for more records in tables"
@@ -425,9 +424,9 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
     if (error != 0) {
         return error == ERR_OVERLOADED && !has_limits(stream) ? 0 : error;
     }
-    /* A new leader may find finished records. They stay while logd's catalogue is behind. */
-    bool may_keep_finished = stream->spec.remove_acked && stream->groups != NULL &&
-                             !stream->logd->listeners->finished_remove(stream->groups);
+    if (stream->spec.remove_acked && stream->groups != NULL) { /* a new leader may find some */
+        (void) stream->logd->listeners->finished_remove(stream->groups); /* or they count */
+    }
     bool has_max_bytes = stream->spec.refuse_when_full && stream->spec.max_bytes != 0;
     struct growth kept = {index != NULL ? index->live.records : removal_kept(stream, 0, UINT64_MAX),
                           size_at_most(stream)};
@@ -451,13 +450,49 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
         publish->held_for = stream->next_proposed - 1; /* their growth may be smaller */
         return ERR_AGAIN;
     }
-    if (refusal->detail != NULL && stream->spec.queue &&
-        (may_keep_finished ||
-         (loop_now_us(stream->logd->loop) - publish->arrived_us < ROOM_WAIT_US &&
-          stream->logd->listeners->groups_make_room(stream->groups)))) {
-        return ERR_OVERLOADED;
-    }
     return refusal->detail != NULL ? ERR_QUOTA : error;
+}
+
+/* A queue's limits count only the messages that wait, and only their bodies. */
+static int check_queue_limits(struct publish *publish, struct answer_error *refusal)
+{
+    struct stream *stream = publish->stream;
+    if (stream->spec.max_records == 1 && stream->spec.max_bytes == 1) {
+        refusal->detail = PHRASE_FULL_OF_RECORDS ": the stream is full"; /* AMQP's length 0 */
+        return publish->growth.records != 0 ? ERR_QUOTA : 0;
+    }
+    struct queue_load load = stream->logd->listeners->queue_load(stream->groups, false);
+    const char *limit = find_limit(publish, (struct growth){load.messages, load.bytes});
+    if (limit != NULL && cause_is(CAUSE_FULL_OF_BYTES, span_of(limit))) {
+        load = stream->logd->listeners->queue_load(stream->groups, true);
+        limit = find_limit(publish, (struct growth){load.messages, load.bytes});
+    }
+    if (limit == NULL) {
+        return 0;
+    }
+    if (stream->next_proposed != stream->next_offset) {
+        publish->held_for = stream->next_proposed - 1; /* a consumer may take them at once */
+        return ERR_AGAIN;
+    }
+    refusal->detail = load.may_fall ? "the queue's length is not certain yet" : limit;
+    return load.may_fall ? ERR_OVERLOADED : ERR_QUOTA;
+}
+
+/* What the batch counts for max_bytes. */
+static uint64_t bytes_for_limit(const struct stream *stream, struct span batch)
+{
+    LOCAL_BUF(plain);
+    uint64_t bytes = 0;
+    if (!has_limits(stream) || stream->spec.max_bytes == 0) {
+        return 0;
+    }
+    if (!stream->spec.queue || packed_to_plain(&batch, &plain) != 0) {
+        return batch_measure(batch).size;
+    }
+    for (struct batch_record record; batch_next(&batch, &record) == 1;) {
+        bytes += record.payload.size;
+    }
+    return bytes;
 }
 
 /* A stream that is closing has no consumers that could make room, and its freeze waits for the
@@ -513,8 +548,8 @@ int publish_admit(struct append *self, struct publish *publish, struct screening
 {
     const struct stream *stream = publish->stream;
     publish->held_for = 0;
-    publish->growth = (struct growth){
-        screening->count, has_limits(stream) ? batch_measure(screening->batch.bytes).size : 0};
+    publish->growth =
+        (struct growth){screening->count, bytes_for_limit(stream, screening->batch.bytes)};
     if (waits_for_settings(publish) || table_holds_publishes(stream)) {
         return ERR_AGAIN;
     }
@@ -541,7 +576,8 @@ int publish_admit(struct append *self, struct publish *publish, struct screening
                 : 0;
     error = error == 0 && publish->expect_bytes.size != 0 ? check_further(publish, refusal) : error;
     if (error == 0 && (stream->spec.table || has_limits(stream)) && heeds_limits(publish)) {
-        error = check_limits(publish, screening->batch.bytes, refusal);
+        error = stream->spec.queue ? check_queue_limits(publish, refusal)
+                                   : check_limits(publish, screening->batch.bytes, refusal);
     }
     if (error == 0 && stream->spec.is_timers && screening->count != 0) {
         error = admit_timers(publish, screening, refusal);

@@ -279,7 +279,11 @@ static void control_answer(struct groups *self, struct hosted *hosted,
     bool changed = false;
     groups_tick(self, hosted);
     int error = control->ask.op != RAILGUN__GROUP_CONTROL__OP__END ? queue_end_error(self) : 0;
-    if (error == 0 && is_for_queue(control) && queue_of_group(hosted) != NULL) {
+    bool is_queue = queue_of_group(hosted) != NULL;
+    if (error == 0 && is_queue && control->ask.op == RAILGUN__GROUP_CONTROL__OP__DISCARD) {
+        error = queue_letters_purge(self);
+    }
+    if (error == 0 && is_queue && is_for_queue(control)) {
         queue_control(self, &control->ask, ticket, type);
         return;
     }
@@ -296,6 +300,9 @@ static void control_answer(struct groups *self, struct hosted *hosted,
                WITH(changed, changed));
     if (control->ask.op == RAILGUN__GROUP_CONTROL__OP__REPORT) {
         pb_append_bytes(&reply, GROUP_CONTROL_OK__REPORT, push_report_of(hosted->group));
+        if (control->ask.has_letters && is_queue) {
+            queue_letters_hear(self, control->ask.letters, &reply);
+        }
         if (!changed) { /* pushd asks often, and a report may be taken twice */
             repeats_close(stream_logd(self->stream), ticket);
         }

@@ -110,6 +110,7 @@ struct groups *groups_new(struct stream *stream, const struct txn_listeners *lis
 static void hosted_destroy(struct hosted *hosted)
 {
     if (hosted->groups->queue != NULL && hosted->groups->queue->hosted == hosted) {
+        queue_follow(hosted->groups);
         MEM_FREE(hosted->groups->queue);
     }
     list_remove(&hosted->active);
@@ -326,6 +327,7 @@ struct hosted *groups_host(struct groups *groups, struct group_state *state)
     if (group_replicated(self->group)->limits.is_queue) {
         /* A copy may get the group again before its predecessor is dropped. */
         groups->queue = groups->queue != NULL ? groups->queue : MEM_NEW(struct queue);
+        queue_follow(groups);
         *groups->queue = (struct queue){.hosted = self};
     }
     hash64_put(groups->hosted, group_replicated(self->group)->id, self);

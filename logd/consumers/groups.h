@@ -81,8 +81,6 @@ bool groups_matched_upto(const struct groups *self, uint64_t *offset);
  * for messages: up to the highest floor of all groups, or to the end. Returns false if a later call
  * may get further. */
 bool groups_apply_filters(struct groups *self, bool is_to_end);
-/* Has a queue settled messages whose records are about to be removed? */
-bool groups_make_room(struct groups *self);
 size_t groups_count(const struct groups *self);
 /* Append lag, messages in flight and members of a group, as fields of a ListItem. */
 void groups_append_counts(const struct groups *self, uint64_t group_id, bool with_details,

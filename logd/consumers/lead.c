@@ -110,7 +110,7 @@ void groups_follow(struct groups *self)
     }
     inactive_follow(self);
     if (self->queue != NULL) {
-        self->queue->history = 0;
+        queue_follow(self);
     }
     news_drop_parcels(&self->news, UINT64_MAX);
     ranges_destroy(&self->drops_wanted);

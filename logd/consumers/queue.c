@@ -11,12 +11,19 @@ enum { GATHER_MS = 3000 };
 
 /* --- a leader's beginning and end --- */
 
+void queue_follow(struct groups *self)
+{
+    self->queue->history = 0;
+    queue_bodies_destroy(&self->queue->bodies);
+}
+
 static void begin(struct groups *self)
 {
     struct hosted *hosted = self->queue->hosted;
     struct group_note_view note = group_note_view(group_note(hosted->group));
     uint64_t end = stream_stable_offset(self->stream);
     bool is_resting = note.rests_in == groups_history(self);
+    queue_follow(self);
     *self->queue = (struct queue){
         .hosted = hosted,
         .history = groups_history(self),
@@ -256,7 +263,8 @@ struct queue_counts_view queue_counts(const struct groups *self)
     struct group_numbers numbers = group_numbers(group);
     struct queue_counts_view counts = {WITH(ready, queue_waiting(self) + numbers.delayed),
                                        WITH(held, numbers.held), WITH(consumers, 0),
-                                       .dying = group_dying_count(group)};
+                                       .dying = group_dying_count(group),
+                                       .letters = queue_letters(self).count};
     MEMBER_EACH (group, share) {
         counts.consumers += queue_is_consumer(member_of(share));
     }
@@ -313,16 +321,4 @@ uint64_t queue_turn(struct groups *self)
     }
     return queue_end_error(self) == ERR_STREAM_DELETED ? queue_end_turn(self)
                                                        : queue_limits_turn(self);
-}
-
-bool groups_make_room(struct groups *self)
-{
-    if (queue_of(self) == NULL) {
-        return false;
-    }
-    const struct hosted *hosted = self->queue->hosted;
-    return removal_kept(self->stream, 0, UINT64_MAX) >
-               queue_waiting(self) + group_numbers(hosted->group).held &&
-           (group_has_changes(hosted->group) || self->acks_proposed > self->acks_applied ||
-            (group_dying_count(hosted->group) != 0 && hosted->progress.retry.at_ms == 0));
 }

@@ -3,6 +3,8 @@
  *
  * queue.c          its members and counts, and what an earlier leader may have delivered
  * queue_limits.c   drops the head while it is too old, or while too many messages wait
+ * queue_bodies.c   knows the sizes of the bodies that wait
+ * queue_letters.c  counts and purges its dead letters that wait in AMQP's relay
  * queue_end.c      ends it together with its stream, or discards its messages
  *
  * All functions accept streams and groups that are no queues, unless they say otherwise. */
@@ -12,11 +14,13 @@
 #include "common/bus/bus.h"
 #include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
+#include "logd/stream/listeners.h"
 
 struct groups;
 struct hosted;
 struct member;
 struct page_walk;
+struct queue_bodies;
 struct stream_page;
 
 /* Part of struct groups, only for a queue. In the leader's memory. */
@@ -40,6 +44,13 @@ struct queue {
     uint64_t ask_at_ms; /* for the deletion */
     bool is_given_up;   /* it has had an END with `accept_loss` */
     bool is_mirrored;   /* a copier has asked this leader for the state */
+
+    struct queue_bodies *bodies; /* NULL: no limit needs their sizes */
+    struct queue_letters {
+        struct waiting_letters_view report; /* the relay's last one */
+        uint64_t until_ms;                  /* how long the report counts */
+        uint64_t purges_until_ms;           /* a DISCARD that waits for the relay may return */
+    } letters;
 };
 
 /* Part of struct member. */
@@ -58,6 +69,8 @@ struct queue *queue_of(struct groups *self);
 struct queue *queue_of_group(const struct hosted *hosted);
 /* The group has got its position from this leader, so it has had no members. */
 void queue_created(struct hosted *hosted);
+/* This replica leads no more, or the group ends. Only for a queue. */
+void queue_follow(struct groups *self);
 /* Members could not return until now. */
 void queue_prolong(struct groups *self);
 /* May its messages be delivered or dropped now? Only for a queue. */
@@ -98,13 +111,37 @@ void queue_note_offers(struct groups *self);
 /* Apply the limits. BUSY: more is left than one call may do. Overwrites groups.meta. */
 enum queue_tidiness { QUEUE_TIDY, QUEUE_BUSY, QUEUE_STUCK };
 enum queue_tidiness queue_tidy(struct groups *self);
-/* The rest is only for a queue. Does ready_below allow all that waits, once it is applied? */
+/* What counts towards the limits that refuse publishes. Without `counts_bytes`, the bytes are only
+ * an upper bound, which costs nothing. */
+struct queue_load queue_load(struct groups *self, bool counts_bytes);
+/* The rest is only for a queue. Do its limits allow all that waits, once they are applied? */
 bool queue_shorten(struct groups *self);
 uint64_t queue_limits_turn(struct groups *self);
 bool queue_has_expired(const struct groups *self, const struct page_walk *record);
 /* Returns how many records at the page's front have expired. If none has, it cuts the page before
  * the first that has. */
 uint32_t queue_cut_expired(const struct groups *self, struct stream_page *read);
+
+/* --- queue_bodies.c: only for a queue --- */
+
+/* Read the sizes of new records. Unless it returns QUEUE_TIDY, the sums below are too low. */
+enum queue_tidiness queue_bodies_read(struct groups *self);
+/* After that, these two return the bytes of the bodies that wait, and of those in a range. */
+uint64_t queue_bodies_waiting(struct groups *self);
+uint64_t queue_bodies_between(const struct groups *self, uint64_t first, uint64_t last);
+/* Free the sizes of removed records, if there are many. */
+void queue_bodies_turn(struct groups *self);
+void queue_bodies_destroy(struct queue_bodies **self); /* accepts NULL */
+
+/* --- queue_letters.c: only for a queue --- */
+
+/* The relay's report, without the letters that are purged. Zeroed if it is outdated. */
+struct waiting_letters_view queue_letters(const struct groups *self);
+/* Take a WaitingLetters, and append the answer to a GroupControlOk. */
+void queue_letters_hear(struct groups *self, struct span report, struct buf *reply);
+/* Purge the letters. Returns 0; ERR_AGAIN: some may be on their way to a target, so call it again;
+ * or an error of queue_set_note. */
+int queue_letters_purge(struct groups *self);
 
 /* --- queue_end.c --- */
 

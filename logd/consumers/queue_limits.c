@@ -1,12 +1,13 @@
-/* queue_limits: drops the head of a queue while it has expired, or while too many messages wait.
- * Must never drop a message that is held, that a waiting member can take on its arrival, or because
- * of a count that may be too high. */
+/* queue_limits: drops the head of a queue while it has expired, or while too much waits. Counts what
+ * waits for the limits that refuse publishes. Must never drop a message that is held, that a
+ * waiting member can take on its arrival, or because of a count that may be too high. */
 #include "common/wire/batch.h"
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/body.h"
 #include "logd/group/head.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/removal.h"
+#include "logd/stream/size.h"
 
 enum {
     STEPS_MAX = 256, /* in one call */
@@ -54,16 +55,78 @@ static bool is_swept(const struct groups *self)
            group_dying_count(group) == 0 && !self->finished.has_acks && self->finished.is_complete;
 }
 
-static uint64_t count_excess(const struct groups *self)
+/* Call queue_waiting first. */
+static bool may_count_removed(const struct groups *self)
+{
+    return self->queue->doubts_count && !is_swept(self);
+}
+
+/* What waits beyond the limits that drop the head. */
+struct excess {
+    uint64_t messages;
+    uint64_t bytes;
+    bool is_counting; /* the bytes are not known yet */
+};
+
+static bool is_any(struct excess excess)
+{
+    return excess.messages != 0 || excess.bytes != 0 || excess.is_counting;
+}
+
+static uint64_t above(uint64_t amount, uint64_t allowed)
+{
+    return amount - min_u64(amount, allowed);
+}
+
+static struct excess count_excess(struct groups *self)
 {
     uint64_t below = limits_of(self)->ready_below;
-    if (below == 0 || !stream_may_expire(self->stream)) {
-        return 0;
+    uint64_t bytes_below = stream_settings(self->stream)->ready_bytes_below;
+    bool may_exceed_bytes = bytes_below != 0 && size_at_most(self->stream) >= bytes_below;
+    if ((below == 0 && !may_exceed_bytes) || !stream_may_expire(self->stream)) {
+        return (struct excess){0};
     }
-    uint64_t allowed = below - 1 + stream_stable_offset(self->stream) - self->queue->offered_end;
+    uint64_t offered = self->queue->offered_end;
+    uint64_t end = stream_stable_offset(self->stream);
     uint64_t waiting = queue_waiting(self);
-    return waiting > allowed && (!self->queue->doubts_count || is_swept(self)) ? waiting - allowed
-                                                                               : 0;
+    if (may_count_removed(self)) {
+        return (struct excess){0};
+    }
+    struct excess excess = {.messages = below != 0 ? above(waiting, below - 1 + end - offered) : 0};
+    enum queue_tidiness reading = may_exceed_bytes ? queue_bodies_read(self) : QUEUE_STUCK;
+    excess.is_counting = reading == QUEUE_BUSY;
+    if (reading == QUEUE_TIDY) {
+        uint64_t bytes = queue_bodies_waiting(self);
+        excess.bytes = above(bytes, bytes_below - 1 + queue_bodies_between(self, offered, end - 1));
+    }
+    return excess;
+}
+
+struct queue_load queue_load(struct groups *self, bool counts_bytes)
+{
+    struct queue_load load = {.messages = removal_kept(self->stream, 0, UINT64_MAX),
+                              .bytes = size_at_most(self->stream)};
+    struct queue *queue = queue_of(self);
+    if (queue == NULL) { /* its group may be getting a position */
+        load.may_fall = self->attach_count != 0 || self->starts_at_ms != UINT64_MAX;
+        return load;
+    }
+    struct group *group = queue->hosted->group;
+    bool is_running = queue_is_running(self);
+    uint64_t waiting = queue_waiting(self);
+    load.messages = waiting + group_numbers(group).delayed +
+                    removal_kept(self->stream, stream_stable_offset(self->stream), UINT64_MAX);
+    load.may_fall = !is_running || groups_now_ms(self) < queue->gathers_until_ms ||
+                    may_count_removed(self) || (waiting != 0 && group_has_taker(group));
+    if (counts_bytes && queue_bodies_read(self) == QUEUE_TIDY) {
+        load.bytes = queue_bodies_waiting(self);
+    } else {
+        load.may_fall |= counts_bytes;
+    }
+    struct waiting_letters_view letters = queue_letters(self);
+    load.messages += letters.count;
+    load.bytes += letters.bytes;
+    return load;
 }
 
 /* --- the age --- */
@@ -120,14 +183,35 @@ struct tidying {
     struct hosted *hosted;
     unsigned steps;
     uint64_t expired; /* so far; it reads ahead no further than that */
-    uint64_t excess;
+    struct excess excess;
     uint64_t wait_ms; /* until the head expires */
 };
 
 static void drop(struct tidying *self, uint64_t first, uint64_t count, uint32_t reason)
 {
     group_die_waiting(self->hosted->group, first, first + count - 1, reason);
-    self->excess -= min_u64(self->excess, count);
+    self->excess.messages = above(self->excess.messages, count);
+    if (self->excess.bytes != 0) {
+        uint64_t bytes = queue_bodies_between(self->groups, first, first + count - 1);
+        self->excess.bytes = above(self->excess.bytes, bytes);
+    }
+}
+
+/* How many messages at the front of the run must go, so that the limits allow the rest? */
+static uint64_t count_to_drop(const struct tidying *self, struct range run)
+{
+    uint64_t high = run.last - run.first + 1;
+    uint64_t low = min_u64(max_u64(self->excess.messages, 1), high);
+    while (self->excess.bytes != 0 && low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (queue_bodies_between(self->groups, run.first, run.first + middle - 1) <
+            self->excess.bytes) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
 }
 
 /* Drop the expired records at the front of the run, and remember the next one. */
@@ -183,9 +267,8 @@ static enum queue_tidiness judge_head(struct tidying *self, struct range run)
     if (queue->head.offset != run.first || left_ms(self->groups, queue->head) == 0) {
         return read_head(self, run);
     }
-    if (self->excess != 0) {
-        drop(self, run.first, min_u64(self->excess, run.last - run.first + 1),
-             RAILGUN__DEAD__REASON__MAX_READY);
+    if (is_any(self->excess)) {
+        drop(self, run.first, count_to_drop(self, run), RAILGUN__DEAD__REASON__MAX_READY);
         return QUEUE_BUSY;
     }
     self->wait_ms = left_ms(self->groups, queue->head);
@@ -218,6 +301,7 @@ static enum queue_tidiness tidy(struct groups *self, uint64_t *ret_wait_ms)
     enum queue_tidiness result = QUEUE_BUSY;
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
     struct tidying tidying = {self, hosted, .excess = count_excess(self), .wait_ms = UINT64_MAX};
+    tidying.steps = tidying.excess.is_counting ? STEPS_MAX : 0;
     for (; result == QUEUE_BUSY && tidying.steps < STEPS_MAX; tidying.steps++) {
         result = step(&tidying);
     }
@@ -244,7 +328,7 @@ enum queue_tidiness queue_tidy(struct groups *self)
 bool queue_shorten(struct groups *self)
 {
     uint64_t wait_ms;
-    bool is_busy = count_excess(self) != 0 && tidy(self, &wait_ms) == QUEUE_BUSY;
+    bool is_busy = is_any(count_excess(self)) && tidy(self, &wait_ms) == QUEUE_BUSY;
     self->deliver_more |= is_busy;
     return !is_busy;
 }
@@ -254,6 +338,7 @@ uint64_t queue_limits_turn(struct groups *self)
     struct queue *queue = self->queue;
     uint64_t now_ms = groups_now_ms(self);
     uint64_t wait_ms;
+    queue_bodies_turn(self);
     if (!queue_is_running(self)) {
         return UINT64_MAX;
     }
@@ -261,7 +346,7 @@ uint64_t queue_limits_turn(struct groups *self)
     /* With priorities, the next record could hide a head that has expired. */
     if (!group_replicated(queue->hosted->group)->limits.has_priorities &&
         group_member_count(queue->hosted->group) != 0 && now_ms < queue->look_at_ms &&
-        count_excess(self) == 0) {
+        !is_any(count_excess(self))) {
         return queue_waiting(self) != 0 ? queue->look_at_ms : UINT64_MAX;
     }
     queue->look_at_ms = tidy(self, &wait_ms) != QUEUE_BUSY ? now_ms + LOOK_MS : 0;

@@ -13,12 +13,31 @@ static enum group_head find_in_lanes(struct group *self, uint64_t end, struct ra
     return page.among != NULL && ranges_lowest(page.among, ret_run) ? HEAD_FOUND : HEAD_NONE;
 }
 
+/* Without the leader's memory, the messages that wait are those from the cursor on. */
+static void start_if_needed(struct group *self, uint64_t end)
+{
+    if (group_floor(self) + 1 < (self->state.limits.has_priorities ? end : group_cursor(self))) {
+        group_start(self);
+    }
+}
+
+uint64_t group_waiting_from(struct group *self, uint64_t end, uint64_t key)
+{
+    start_if_needed(self, end);
+    uint64_t from = self->priorities != NULL ? passed_from(&lanes_get(self, key)->passed) : 0;
+    return from != 0 ? from : group_cursor(self);
+}
+
+struct group_returned group_returned(struct group *self, uint64_t end)
+{
+    start_if_needed(self, end);
+    return (struct group_returned){self->ready, self->delayed};
+}
+
 enum group_head group_find_head(struct group *self, uint64_t end, struct range *ret_run)
 {
     uint64_t cursor = group_cursor(self);
-    if (group_floor(self) + 1 < (self->state.limits.has_priorities ? end : cursor)) {
-        group_start(self);
-    }
+    start_if_needed(self, end);
     if (self->is_started && group_holds_up_new(self)) {
         return HEAD_HELD_UP;
     }

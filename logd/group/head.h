@@ -22,6 +22,14 @@ bool group_is_backed_up(const struct group *self);
 bool group_is_congested(const struct group *self);
 /* Would a member get a new message now? */
 bool group_has_taker(const struct group *self);
+/* All records with this group_priority_key wait from the returned offset on. */
+uint64_t group_waiting_from(struct group *self, uint64_t end, uint64_t key);
+/* The other messages that wait are ready or delayed. Both maps are NULL if there are none. */
+struct group_returned {
+    const struct ranges *ready;
+    const struct ranges *delayed;
+};
+struct group_returned group_returned(struct group *self, uint64_t end);
 /* Acknowledge all that no member holds. All changes must be proposed first. */
 void group_discard(struct group *self, uint64_t end);
 

@@ -2,6 +2,7 @@
  * keeps a new one until it is in the log. */
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
+#include "common/gateways/amqp_queue.h"
 #include "common/gateways/jet_seal.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mirror.h"
@@ -203,6 +204,14 @@ static void stream_take_wanted(struct stream *self, const struct config_fields *
     }
 }
 
+static uint64_t ready_bytes_below(struct span spec)
+{
+    LOCAL_BUF(room);
+    struct amqp_declared queue;
+    return amqp_queue_read(span_of(""), spec, &room, &queue) ? amqp_queue_ready_bytes_below(&queue)
+                                                             : 0;
+}
+
 int stream_take_config(struct stream *self, struct span packed)
 {
     struct config_fields fields;
@@ -225,6 +234,7 @@ int stream_take_config(struct stream *self, struct span packed)
         .tombstone_ms = spec.tombstone_ms,
         .epochs_above = spec.epochs_above,
         .restored_end = spec.restored_end,
+        .ready_bytes_below = ready_bytes_below(entry_config_view(buf_span(&self->config)).spec),
         .retention = (uint8_t) spec.retention,
         .frozen = (uint8_t) spec.frozen,
         .table = spec.table,

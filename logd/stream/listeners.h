@@ -23,6 +23,13 @@ struct fetch_answer {
     const struct slice *batch;
 };
 
+/* What waits in a queue. */
+struct queue_load {
+    uint64_t messages;
+    uint64_t bytes; /* of their bodies */
+    bool may_fall;  /* soon, and without a consumer's help; so these numbers must refuse nothing */
+};
+
 /* What a room above the stream is told, on every replica. Any member may be NULL. */
 struct stream_events {
     void (*applied)(struct stream *stream, const struct stored *batch,
@@ -72,7 +79,7 @@ struct stream_listeners {
     bool (*groups_apply_filters)(struct groups *self, bool is_to_end);
     bool (*fetches_take)(struct stream *stream, const struct fetch_answer *answer);
     bool (*finished_remove)(struct groups *self);
-    bool (*groups_make_room)(struct groups *self);
+    struct queue_load (*queue_load)(struct groups *self, bool counts_bytes);
     int (*queue_end_error)(struct groups *self);
     size_t (*groups_count)(const struct groups *self);
     void (*groups_append_counts)(const struct groups *self, uint64_t group_id, bool with_details,

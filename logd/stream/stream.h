@@ -45,6 +45,7 @@ struct stream_settings {
     uint64_t max_age_ms, max_bytes, max_records;
     uint64_t per_key, compact_after_ms, tombstone_ms;
     uint64_t epochs_above, restored_end;
+    uint64_t ready_bytes_below; /* of a queue: see amqp_queue_ready_bytes_below */
     uint8_t retention, frozen;
     bool table, refuse_when_full, remove_acked, recompress, restoring, has_mirror, queue, transient;
     bool is_timers; /* it has `timers_of` */

@@ -47,12 +47,6 @@ var scenes = []scene{
 		c.story.need("both messages", func() bool { return len(c.deliveries) == 2 })
 		return string((<-c.deliveries).Body) + string((<-c.deliveries).Body)
 	}},
-	{"full queues", "true", "false", func(c *channel, queue string) string {
-		c.declare(queue, durable, table{"x-overflow": "reject-publish", "x-max-length": 1})
-		c.store(queue, "held")
-		c.get(queue, false)
-		return fmt.Sprint(c.store(queue, "next"))
-	}},
 	{"dead letters", "ac", "ab", func(c *channel, queue string) string {
 		full, _ := c.declare(queue+".full", durable,
 			table{"x-overflow": "reject-publish", "x-max-length": 1})
@@ -113,10 +107,6 @@ var scenes = []scene{
 		c.answer("discard", 0, true)
 		return c.take(dead, 2, true)
 	}},
-	{"full queues", "true", "false", func(c *channel, queue string) string {
-		c.declare(queue, durable, table{"x-overflow": "reject-publish", "x-max-length-bytes": 4})
-		return fmt.Sprint(c.store(queue, "a") && c.store(queue, "b"))
-	}},
 	{"global prefetch", "1", "0", func(c *channel, queue string) string {
 		c.declare(queue, durable, nil)
 		c.fill(queue, 3)
@@ -154,8 +144,6 @@ var scenes = []scene{
 		return fmt.Sprint(status)
 	}},
 	refusal(table{"x-queue-type": "stream"}, nil),
-	refusal(table{"x-overflow": "reject-publish-dlx"}, nil),
-	refusal(table{"x-max-length-bytes": 1000}, nil),
 	refusal(nil, func(c *channel, name string) {
 		c.declareExchange(name, "x-local-random", durable, nil)
 	}),

@@ -109,17 +109,16 @@ func retryStory(s *story) {
 	c.drain(audit)
 }
 
-// A queue that refuses when it is full shares an exchange with one that does not.
+// A queue with a limit shares an exchange with one that has none. Held messages do not count.
 func fullStory(s *story) {
 	c, tx := s.connect().channelWith("confirm"), s.connect().channelWith("tx")
-	small := s.queue(".small", table{"x-overflow": "reject-publish", "x-max-length": 1 + s.IntN(4)})
+	args := pick(s, table{"x-max-length": 1 + s.IntN(4)}, table{"x-max-length-bytes": 2 + s.IntN(9)})
+	args["x-overflow"] = pick(s, "reject-publish", "reject-publish-dlx", "drop-head")
+	small := s.queue(".small", deadLettersTo(s.queue(".dead", nil), args))
 	c.declareExchange(s.name, "fanout", durable, nil)
 	c.bind(binding{From: s.name, To: small})
 	c.bind(binding{From: s.name, To: s.queue(".large", nil)})
-	get := func() {
-		c.get(small, true)
-		c.do("close", c.Close) // now Railgun has stored that the message is gone
-	}
+	get := func() { c.get(small, s.oneIn(2)) }
 	s.wander(15, get, get,
 		func() { c.purge(small) },
 		func() {

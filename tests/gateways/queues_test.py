@@ -169,15 +169,15 @@ def test_removed_records_do_not_count_for_the_length(node: Node) -> None:
     assert queue.pull(queue.join()) == [*range(3, 11), *range(21, 33)]
 
 
-def test_a_full_queue_has_room_right_after_an_acknowledgement(node: Node) -> None:
+def test_a_full_queue_has_room_right_after_a_delivery(node: Node) -> None:
     for limit in {"max_records": 2}, {"max_bytes": 2500}:
         queue = Queue(node, {"refuse_when_full": True, **limit})
         member, record = queue.join(), {"payload": "x" * 1000}
         queue.publish(record, record)
-        assert queue.pull(member) == [1, 2]
         assert queue.refusal("publish", **record).startswith("QUOTA")
-        queue.ack(member, 2)
-        queue.publish(record)
+        assert queue.pull(member) == [1, 2]
+        queue.publish(record, record)
+        assert queue.refusal("publish", **record).startswith("QUOTA")
 
 
 def test_a_queue_ends_on_its_conditions_and_works_after_an_undelete(node: Node) -> None:

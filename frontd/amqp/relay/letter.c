@@ -35,8 +35,8 @@ static void letter_read(struct letter *self, const struct batch_record *record, 
     struct span value;
     struct amqp_note note;
     for (struct span name; batch_header_next(&rest, &name, &value) == 1;) {
-        reason = span_is(name, "rg-dlq-reason") ? value : reason;
-        text = span_is(name, "rg-dlq-note") ? value : text;
+        reason = span_is(name, AMQP_REASON_HEADER) ? value : reason;
+        text = span_is(name, AMQP_NOTE_HEADER) ? value : text;
         delayer = span_is(name, AMQP_DELAY_HEADER) ? value : delayer;
     }
     if (reason.size == 0 && delayer.size != 0) {

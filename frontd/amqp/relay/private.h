@@ -14,7 +14,7 @@ struct letter {
     uint64_t bytes;    /* of credit */
     uint64_t since_ms; /* when it was sent */
     uint32_t failed;   /* so many attempts */
-    enum { LETTER_UNKNOWN, LETTER_DEAD, LETTER_DELAYED } kind;
+    enum { LETTER_UNKNOWN, LETTER_DEAD, LETTER_DELAYED, LETTER_PURGED } kind;
     struct span queue; /* in which it has died */
     bool has_skipped;  /* a stream that is away */
     bool lacks_route;  /* and waits for one */
@@ -58,6 +58,34 @@ uint64_t retries_settle(struct retries *self, struct letter *letter, bool is_ref
                         uint64_t now_ms);
 /* Call it while no letter is here. Forget those that were purged, or went to another relay. */
 void retries_expire(struct retries *self, uint64_t now_ms);
+
+/* --- sources.c --- */
+
+struct sources {
+    struct gateway_call call;
+    struct amqp_routes *routes;
+    uint64_t relay; /* these two: as in WaitingLetters */
+    uint64_t end;
+    struct hash *by_name;     /* the queues whose letters wait */
+    struct hash64 *by_offset; /* these letters */
+    uint64_t expires_ms;
+};
+
+/* `stream_id` is that of the relay's stream. */
+void sources_init(struct sources *self, struct gateway_client *client, struct amqp_routes *routes,
+                  const struct uuid *stream_id);
+void sources_release(struct sources *self);
+/* Call it for each letter that is delivered to the relay. */
+void sources_meet(struct sources *self, const struct letter *letter);
+/* Call it before an attempt. Sets the kind LETTER_PURGED, or returns false if the letter must wait
+ * for its queue's answer. */
+bool sources_judge(struct sources *self, struct letter *letter);
+/* The attempt is over. `delay_ms` comes from retries_settle. */
+void sources_settle(struct sources *self, const struct letter *letter, uint64_t delay_ms);
+/* Send the reports that are due. `sent` has the letters whose attempts are open. */
+void sources_look(struct sources *self, const struct list *sent);
+/* Call it while no letter is here. Forgets the letters that have not come again. */
+void sources_expire(struct sources *self);
 
 /* --- relay.c --- */
 

@@ -42,6 +42,7 @@ struct relay {
     struct relay_post *post;
     int fd; /* our end of the socket that every session needs */
     struct amqp_sender *sender;
+    struct sources sources;
     struct gateway_consumers consumers;
     struct gateway_consumer consumer;
     struct gateway_call joining;
@@ -111,6 +112,7 @@ static void on_outcome(void *ud, struct amqp_sending *sending, enum amqp_outcome
                                               self->gateway.session->namespace_);
     uint64_t delay_ms =
         retries_settle(&post->retries, letter, outcome == AMQP_REFUSED, now_of(self));
+    sources_settle(&self->sources, letter, delay_ms);
     if (delay_ms != 0) {
         verdicts_retry(&self->consumer.verdicts, letter->offset, letter->offset, delay_ms);
     } else {
@@ -137,6 +139,7 @@ static void take_letters(struct relay *self, const struct gateway_answer *delive
         letter->sending.mark = barrier_mark(self->gateway.frontd->barrier);
         letter->sending.patience_ms = PATIENCE_MS;
         retries_recall(&self->post->retries, letter);
+        sources_meet(&self->sources, letter);
         list_push_back(&self->unsent, &letter->link);
     }
 }
@@ -145,9 +148,11 @@ static bool send_letter(struct relay *self)
 {
     struct letter *letter = LIST_PEEK(&self->unsent, struct letter, link);
     struct amqp_route route = {0};
-    if (letter == NULL || self->leaves_by_ms != 0 ||
-        (letter->kind != LETTER_UNKNOWN &&
-         !amqp_sender_route(self->sender, &letter->sending, &route))) {
+    if (letter == NULL || self->leaves_by_ms != 0 || !sources_judge(&self->sources, letter)) {
+        return false;
+    }
+    if ((letter->kind == LETTER_DEAD || letter->kind == LETTER_DELAYED) &&
+        !amqp_sender_route(self->sender, &letter->sending, &route)) {
         return false;
     }
     letter->since_ms = now_of(self);
@@ -301,6 +306,7 @@ static void relay_closed(void *ud)
     gateway_call_end(&self->joining);
     gateway_call_end(&self->deleting);
     gateway_call_end(&self->acking);
+    sources_release(&self->sources);
     hash64_destroy_all(&self->moves);
     amqp_sender_destroy(&self->sender);
     gateway_consumers_release(&self->consumers);
@@ -353,7 +359,7 @@ static void join(struct relay *self, const struct catalog_stream *stream)
 void relay_open(struct relay_post *post, const struct catalog_stream *stream)
 {
     static const struct amqp_sender_events events = {
-        .on_outcome = on_outcome, .on_copy = on_copy, .wants = wants};
+        .on_outcome = on_outcome, .on_copy = on_copy, .wants = wants, .passes_overflow_on = true};
     static const struct gateway_protocol protocol = {
         .outlet = {GATEWAY_OUTLET("railgun"), .checks_limits = true},
         .conn = {relay_input, .on_closed = relay_closed},
@@ -371,6 +377,7 @@ void relay_open(struct relay_post *post, const struct catalog_stream *stream)
     gateway_call_begin(&self->joining, &self->gateway, on_joined);
     gateway_call_begin(&self->deleting, &self->gateway, on_deleted);
     gateway_call_begin(&self->acking, &self->gateway, on_acked);
+    sources_init(&self->sources, &self->gateway, post->shared->routing->routes, &stream->id);
     self->moves = hash64_new();
     list_init(&self->unsent);
     list_init(&self->sent);
@@ -389,8 +396,12 @@ void relay_look(struct relay *self, bool is_wanted)
     if (list_is_empty(&self->unsent) && list_is_empty(&self->sent)) {
         self->progress_ms = now_ms;
         retries_expire(&self->post->retries, now_ms);
+        sources_expire(&self->sources);
     } else {
         gateway_wake(&self->gateway); /* the sender has no timer for its patience */
+    }
+    if (self->is_active) {
+        sources_look(&self->sources, &self->sent);
     }
     uint64_t stuck_ms = STUCK_MS + self->gateway.frontd->settings->request_timeout_ms;
     if (!is_wanted || now_ms > self->progress_ms + stuck_ms) {

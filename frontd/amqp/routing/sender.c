@@ -6,6 +6,8 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -20,6 +22,7 @@ enum { SCRATCH_KEPT_MAX = 4096 };
 struct note {
     struct amqp_sending *sending;
     uint64_t log_group;
+    bool is_overflow; /* that queue has refused the copy, which goes to the relay instead */
 };
 
 /* In `waiting`, the name of its delayer follows. */
@@ -39,7 +42,7 @@ struct amqp_sender {
     const struct chains *chains;
     uint64_t streams_serial; /* of the catalogue, when no copy was open for a replaced stream */
     struct amqp_hold_waiter waiter;
-    struct buf waiting; /* the copies of one message */
+    struct buf waiting; /* the copies of one message, and those that overflow */
     size_t waiting_from;
     struct list rerouted; /* sendings that have lost a stream */
     struct buf headers;
@@ -81,16 +84,40 @@ static void copy_end(struct amqp_sender *self, struct note note, int error)
                                                          : AMQP_UNROUTABLE);
 }
 
+/* Let a copy that a full queue has refused become a dead letter, if the queue asks for that. */
+static bool overflow_begin(struct amqp_sender *self, struct note note)
+{
+    LOCAL_BUF(room);
+    struct amqp_declared queue;
+    const struct catalog_stream *stream =
+        catalog_find_log_group(self->client->frontd->catalog, note.log_group);
+    if (note.is_overflow || stream == NULL ||
+        !amqp_queue_read(stream->name, stream->spec, &room, &queue) ||
+        !amqp_queue_dead_letters_refused(&queue)) {
+        return false;
+    }
+    if (!self->events->passes_overflow_on && note.sending->error == 0) {
+        note.sending->error = ERR_QUOTA;
+    }
+    const struct copy copy = {.note = {note.sending, note.log_group, .is_overflow = true}};
+    buf_append(&self->waiting, span_make(&copy, sizeof(copy)));
+    gateway_wake(self->client);
+    return true;
+}
+
 static void on_results(void *ud, struct gateway_results *results)
 {
     struct amqp_sender *self = ud;
     while (gateway_results_next(results)) {
         struct note note;
         memcpy(&note, results->note.data, sizeof(note));
-        if (results->outcome != GATEWAY_FAILED && self->events->on_copy != NULL) {
+        int error = results->outcome == GATEWAY_FAILED ? -(int) results->error.code : 0;
+        if (error == 0 && !note.is_overflow && self->events->on_copy != NULL) {
             self->events->on_copy(self->ud, note.sending, note.log_group, results->offset);
         }
-        copy_end(ud, note, results->outcome == GATEWAY_FAILED ? -(int) results->error.code : 0);
+        if (error != ERR_QUOTA || !overflow_begin(self, note)) {
+            copy_end(self, note, error);
+        }
     }
 }
 
@@ -111,6 +138,31 @@ static void put_headers(const struct amqp_message *message, const struct amqp_ta
     }
 }
 
+static void put_overflow_headers(const struct amqp_message *message,
+                                 const struct catalog_stream *full, struct buf *headers)
+{
+    LOCAL_BUF(room);
+    LOCAL_BUF(note);
+    struct amqp_declared queue;
+    if (amqp_queue_read(full->name, full->spec, &room, &queue) &&
+        amqp_queue_dead_exchange(&queue).data != NULL) { /* or the relay drops the letter */
+        amqp_note_put(&note, &queue);
+    }
+    amqp_message_put_headers(message, headers);
+    batch_header_append(headers, span_of(AMQP_REASON_HEADER), span_of("MAX_READY"));
+    batch_header_append(headers, span_of(AMQP_NOTE_HEADER), buf_span(&note));
+}
+
+/* The relay's stream or its table of timers; NULL if a user's own stream has that name, or none. */
+static const struct catalog_stream *find_relay(const struct amqp_sender *self, const char *name)
+{
+    const struct catalog_stream *stream = session_stream(self->client->session, span_of(name));
+    return stream != NULL &&
+                   named_rules_is_relay(named_rules_of(self->client->session), stream->name)
+               ? stream
+               : NULL;
+}
+
 static bool is_late(const struct amqp_sender *self, const struct amqp_sending *sending)
 {
     return sending->give_up_ms != 0 &&
@@ -127,7 +179,10 @@ static bool copy_publish(struct amqp_sender *self, const struct copy *copy, stru
         return false;
     }
     buf_reset(&self->headers);
-    if (delayer.size != 0) {
+    if (copy->note.is_overflow) {
+        put_overflow_headers(message, stream, &self->headers);
+        stream = find_relay(self, AMQP_RELAY_STREAM);
+    } else if (delayer.size != 0) {
         amqp_delay_put(message, delayer, copy->delay_ms, &key, &self->headers);
     } else {
         put_headers(message, &copy->target, &self->headers);
@@ -168,6 +223,8 @@ static void publish_waiting(struct amqp_sender *self)
             catalog_find_log_group(self->client->frontd->catalog, copy.note.log_group);
         if (copy.target.stream == NULL) {
             copy_end(self, copy.note, ERR_STREAM_DELETED);
+        } else if (copy.note.is_overflow && find_relay(self, AMQP_RELAY_STREAM) == NULL) {
+            copy_end(self, copy.note, ERR_NOT_FOUND);
         } else if (!copy_publish(self, &copy, span_make(at + sizeof(copy), copy.delayer_size))) {
             if (!is_late(self, copy.note.sending)) {
                 return;
@@ -213,9 +270,8 @@ static void send_timers(struct amqp_sender *self, struct amqp_sending *sending,
                         const struct amqp_route *route, const struct hash64 *served)
 {
     struct copy copy = {.note.sending = sending, .delay_ms = route->delay_ms};
-    copy.target.stream = session_stream(self->client->session, span_of(AMQP_DELAY_TABLE));
-    if (copy.target.stream == NULL ||
-        !named_rules_is_relay(named_rules_of(self->client->session), copy.target.stream->name)) {
+    copy.target.stream = find_relay(self, AMQP_DELAY_TABLE);
+    if (copy.target.stream == NULL) {
         sending->error = ERR_NOT_FOUND;
         return;
     }

@@ -6,6 +6,10 @@
 #include "frontd/amqp/routing/holds.h"
 #include "frontd/amqp/routing/routes.h"
 
+/* The headers of a dead letter in the relay's stream, as logd writes them (dead_move.h). */
+#define AMQP_REASON_HEADER "rg-dlq-reason"
+#define AMQP_NOTE_HEADER   "rg-dlq-note"
+
 /* All connections of a gateway share these. */
 struct amqp_routing {
     struct amqp_routes *routes;
@@ -44,6 +48,9 @@ struct amqp_sender_events {
     void (*on_copy)(void *ud, struct amqp_sending *sending, uint64_t log_group, uint64_t offset);
     /* Shall this stream get a copy? May be NULL. */
     bool (*wants)(void *ud, struct amqp_sending *sending, const struct amqp_target *target);
+    /* A queue with reject-publish-dlx refuses a copy, which then becomes a dead letter. Does that
+     * copy count as stored? */
+    bool passes_overflow_on;
 };
 
 /* The session needs `has_marked_corrs`: the caller checks the rights. */

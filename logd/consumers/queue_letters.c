@@ -1,0 +1,63 @@
+/* queue_letters: a queue's dead letters that wait in AMQP's relay, because their target does not
+ * take them. They still belong to the queue, which shows them, counts them for its limits, and
+ * purges them.
+ *
+ * The relay reports these letters regularly (frontd/amqp/relay/sources.c). A purge logs the offset
+ * below which the relay must drop them, and the answer to each report has that offset. Must never
+ * purge a letter that the relay has received after its last report. */
+#include "logd/consumers/body.h"
+
+enum { REPORT_LASTS_MS = 5000, REPEAT_WITHIN_MS = 2000 };
+
+static uint64_t purged_end(const struct groups *self, uint64_t relay)
+{
+    struct group_note_view note = group_note_view(group_note(self->queue->hosted->group));
+    return note.purged_in == relay ? note.purged_end : 0;
+}
+
+static struct waiting_letters_view current_report(const struct groups *self)
+{
+    const struct queue_letters *letters = &self->queue->letters;
+    return groups_now_ms(self) < letters->until_ms ? letters->report
+                                                   : (struct waiting_letters_view){0};
+}
+
+/* Has the relay yet to confirm the last purge? */
+static bool is_behind(const struct groups *self, const struct waiting_letters_view *report)
+{
+    return report->relay != 0 && report->purged_end < purged_end(self, report->relay);
+}
+
+struct waiting_letters_view queue_letters(const struct groups *self)
+{
+    struct waiting_letters_view report = current_report(self);
+    return is_behind(self, &report) ? (struct waiting_letters_view){0} : report;
+}
+
+void queue_letters_hear(struct groups *self, struct span report, struct buf *reply)
+{
+    struct queue_letters *letters = &self->queue->letters;
+    letters->report = waiting_letters_view(report);
+    letters->until_ms = groups_now_ms(self) + REPORT_LASTS_MS;
+    VIEW_WRITE(reply, group_control_ok, .purged_end = purged_end(self, letters->report.relay));
+}
+
+int queue_letters_purge(struct groups *self)
+{
+    struct queue_letters *letters = &self->queue->letters;
+    struct waiting_letters_view report = current_report(self);
+    /* The offset stays while the purge waits, or a steady flow of letters would never let it end. */
+    bool is_repeated = groups_now_ms(self) < letters->purges_until_ms;
+    if (!is_repeated && report.count != 0 && report.end > purged_end(self, report.relay)) {
+        struct group_note_view note = group_note_view(group_note(self->queue->hosted->group));
+        note.purged_in = report.relay;
+        note.purged_end = report.end;
+        int error = queue_set_note(self, &note);
+        if (error != 0) {
+            return error;
+        }
+    }
+    bool must_wait = report.count != 0 && is_behind(self, &report);
+    letters->purges_until_ms = must_wait ? groups_now_ms(self) + REPEAT_WITHIN_MS : 0;
+    return must_wait ? ERR_AGAIN : 0;
+}

@@ -1,0 +1,143 @@
+"""The limits of AMQP's queues: what they count, and what happens at a full queue."""
+
+import json
+from typing import Any
+
+from amqp_wire import Wire, message
+from gateway_node import Node, main, wait_for
+from pika.spec import Basic, Confirm, Queue  # type: ignore[import]
+
+REFUSES: dict[str, Any] = {"x-overflow": "reject-publish"}
+RELAY_INFO = "-ojson", "stream", "info", "_amqp.relay"
+
+
+def dead_to(queue: str) -> dict[str, Any]:
+    return {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
+
+
+def store(node: Node, queue: str, *bodies: object, **properties: Any) -> list[bool]:
+    """Publish at once, and return whether each message was confirmed."""
+    with Wire(node) as wire:
+        wire.call(Confirm.Select())
+        wire.send(*(message(queue, body, **properties) for body in bodies))
+        return wire.confirms(len(bodies))
+
+
+def drain(wire: Wire, queue: str) -> list[str]:
+    gets = (wire.call(Basic.Get(queue=queue, no_ack=True)) for _ in range(wire.ready(queue)))
+    return [got.body.decode() for got in gets]
+
+
+def letters(node: Node, queue: str) -> int:
+    queues = json.loads(node.adminctl("-ojson", "queue", "ls"))
+    return next(int(each["letters"]) for each in queues if each["name"] == queue)
+
+
+def test_held_messages_count_for_no_limit(node: Node) -> None:
+    for name, limit in ("x-max-length", 2), ("x-max-length-bytes", 4):
+        with Wire(node) as wire:
+            wire.declare(name, **{name: limit}, **REFUSES)
+            assert store(node, name, 10, 11, 12, headers={"long": "x" * 99}) == [True, True, False]
+            wire.call(Basic.Get(queue=name))
+            assert store(node, name, 13, 14) == [True, False]
+            wire.call(Basic.Get(queue=name))
+            wire.send(Basic.Nack(1, requeue=True))
+            wait_for(lambda: wire.ready(name) == 2)  # noqa: B023
+            assert store(node, name, 15) == [False]
+
+
+def test_a_burst_is_not_refused_while_a_consumer_has_room(node: Node) -> None:
+    with Wire(node) as wire:
+        wire.declare("burst", **{"x-max-length": 3}, **REFUSES)
+        wire.call(Basic.Qos(prefetch_count=20))
+        wire.call(Basic.Consume(queue="burst"))
+        assert store(node, "burst", *range(25)) == [True] * 23 + [False] * 2
+        assert wire.numbers(20) == list(range(20))
+        wire.call(Confirm.Select())
+        wire.send(Basic.Ack(1), message("burst", 25))
+        assert {type(wire.read()), type(wire.read())} == {Basic.Deliver, Basic.Ack}
+
+
+def test_the_head_gives_way_at_a_limit_in_bytes(node: Node) -> None:
+    with Wire(node) as wire:
+        wire.declare("spilled")
+        wire.declare("log", ["held"], **{"x-max-length-bytes": 6}, **dead_to("spilled"))
+        wire.call(Basic.Get(queue="log"))
+        store(node, "log", "a", "bb", "cc", "", "ddd", "e", headers={"long": "x" * 99})
+        assert wire.ready("log") == 4
+        wait_for(lambda: wire.ready("spilled") == 2)
+        wire.send(Basic.Nack(1, requeue=True))
+        wait_for(lambda: wire.ready("spilled") == 3)
+        assert drain(wire, "spilled") == ["a", "bb", "held"]
+        assert drain(wire, "log") == ["cc", "", "ddd", "e"]
+        store(node, "log", "too long")
+        assert wire.ready("log") == 0
+
+
+def test_bytes_are_counted_for_all_priorities_and_after_a_restart(_: Node) -> None:
+    with Node("--amqp-port", "0") as node:
+        with Wire(node) as wire:
+            limits = {"x-max-priority": 2, "x-max-length-bytes": 6000, **REFUSES}
+            wire.declare("mixed", **limits)
+            wire.send(*(message("mixed", "xx", priority=n % 3) for n in range(3000)))
+            wait_for(lambda: wire.ready("mixed") == 3000)
+            assert wire.call(Basic.Get(queue="mixed", no_ack=True)).properties.priority == 2
+            assert store(node, "mixed", "xxx", "x") == [False, True]
+            wire.call(Basic.Get(queue="mixed"))
+        node.adminctl("down")
+        node.up()
+        assert store(node, "mixed", "xx", "x") == [False, True]
+
+
+def test_records_that_an_operator_has_removed_count_no_bytes(node: Node) -> None:
+    with Wire(node) as wire:
+        wire.declare("cut", **{"x-max-length-bytes": 4})
+        store(node, "cut", "aa", "bb")
+        assert wire.ready("cut") == 2
+        node.adminctl("stream", "remove", "cut", "--offsets", "2", "--yes", "cut")
+        store(node, "cut", "cc")
+        assert drain(wire, "cut") == ["aa", "cc"]
+
+
+def test_a_refused_publish_or_letter_can_become_a_dead_letter(node: Node) -> None:
+    full = {"x-max-length": 1, "x-overflow": "reject-publish-dlx"}
+    with Wire(node) as wire:
+        wire.declare("refused")
+        wire.declare("one", **full, **dead_to("refused"))
+        wire.declare("before", **{"x-max-length": 0}, **dead_to("one"))
+        wire.declare("nowhere", **full)
+        assert store(node, "nowhere", 1, 2) == [True, False]
+        assert store(node, "one", 1, 2, 3) == [True, False, False]
+        assert store(node, "before", 4) == [True]
+        wire.consume("refused")
+        got = [wire.read(Basic.Deliver) for _ in range(3)]
+        assert [int(each.body) for each in got] == [2, 3, 4]
+        deaths = [(each["queue"], each["reason"]) for each in got[2].properties.headers["x-death"]]
+        assert deaths == [("one", "maxlen"), ("before", "maxlen")]
+        assert drain(wire, "one") == ["1"]
+
+
+def test_a_queue_shows_limits_and_purges_its_waiting_letters(_: Node) -> None:
+    with Node("--amqp-port", "0") as node:
+        with Wire(node) as wire:
+            wire.declare("dead", ["first"], **{"x-max-length": 1}, **REFUSES)
+            dying = {"x-message-ttl": 0, **dead_to("dead")}
+            wire.declare("jobs", range(2), **{"x-max-length": 2}, **REFUSES, **dying)
+            wire.declare("other", ["spared"], **dying)
+            wait_for(lambda: (letters(node, "jobs"), letters(node, "other")) == (2, 1))
+            assert store(node, "jobs", "refused") == [False]
+            wire.call(Queue.Purge(queue="jobs"))
+            assert letters(node, "jobs") == 0
+            assert store(node, "jobs", "later") == [True]
+        node.adminctl("down")
+        node.up()
+        with Wire(node) as wire:
+            wire.consume("dead", no_ack=True)
+            got = [wire.read(Basic.Deliver).body for _ in range(3)]
+            assert sorted(got) == [b"first", b"later", b"spared"]
+            wait_for(lambda: json.loads(node.adminctl(*RELAY_INFO))["records"] == 0)
+            assert wire.ready("dead") == 0
+
+
+if __name__ == "__main__":
+    main(globals(), "--amqp-port", "0")
