@@ -214,6 +214,9 @@ static void group_do(struct group *self, struct group_member *member, const stru
         break;
     case GROUP_NACK:
         group_give_back(self, member, first, last, true, member->number);
+        if (group_has_rule(self, member, RULE_FAILURES_GO_BACK)) {
+            requeued_add(self, first, last);
+        }
         break;
     case GROUP_RELEASE:
         group_give_back(self, member, first, last, false, member->number);

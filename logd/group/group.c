@@ -39,6 +39,7 @@ static void group_stop(struct group *self)
     group_dues_release(&self->ready_dues);
     group_dues_release(&self->delayed_dues);
     deaths_release(self);
+    requeued_release(self);
     counts_stop(self);
     if (self->keys != NULL) {
         keys_destroy(self);
@@ -425,7 +426,8 @@ static struct group_member *group_pick(struct group *self, uint64_t end, struct 
         return ready.value == GROUP_IN_LINE ? suspects_choose(self, ready, false)
                                             : group_choose(self, 0);
     }
-    bool has_ready = group_next_ready(self, page->among, &ready);
+    bool has_ready = group_next_ready(self, page->among, &ready) &&
+                     (requeued_yield_below(self) == 0 || !group_has_new(self, end));
     bool has_others = has_ready || group_has_new(self, end);
     if (lineup_next(self, &suspect)) {
         struct group_member *member = suspects_choose(
@@ -466,6 +468,7 @@ static uint64_t next_share(struct group *self, const struct group_member *member
 
 bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
 {
+    requeued_mark(self, end);
     if (!group_may_deliver(self) || (group_scans(self) && ranges_count(group_unread(self)) > 0)) {
         if (self->priorities != NULL) {
             priorities_forget_goal(self);
@@ -483,13 +486,15 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     if (again.first != 0) {
         page.is_again = true;
         page.first = again.first;
+        page.last = self->requeued.serial != 0 ? again.last : page.last; /* offsets say nothing */
         backlog = ranges_total(page.among != NULL ? page.among : self->ready);
         count = group_has_gaps(self) ? backlog : range_length(again.first, again.last);
         suspects_plan(self, &page, &count);
         count = min_u64(count - 1, page.last - page.first) + 1;
     } else {
         page.first = self->cursor;
-        backlog = end - self->cursor;
+        uint64_t below = requeued_yield_below(self);
+        backlog = (below != 0 ? min_u64(below, end) : end) - self->cursor;
         count = backlog;
     }
     /* Without room, only a message that was delivered before may go. */

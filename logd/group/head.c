@@ -44,10 +44,14 @@ enum group_head group_find_head(struct group *self, uint64_t end, struct range *
     if (self->priorities != NULL) {
         return find_in_lanes(self, end, ret_run);
     }
-    if (self->is_started && ranges_lowest(self->ready, ret_run)) {
+    requeued_mark(self, end);
+    uint64_t below = requeued_yield_below(self);
+    if (below == 0 && self->is_started &&
+        group_dues_next(&self->ready_dues, self->ready, ret_run)) {
         return HEAD_FOUND;
     }
-    *ret_run = (struct range){.first = cursor, .last = end - 1};
+    *ret_run =
+        (struct range){.first = cursor, .last = (below != 0 ? min_u64(below, end) : end) - 1};
     return cursor < end ? HEAD_FOUND : HEAD_NONE;
 }
 

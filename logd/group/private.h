@@ -9,6 +9,7 @@
 #include "logd/group/group.h"
 #include "logd/group/keys_private.h"
 #include "logd/group/priorities.h"
+#include "logd/group/requeued.h"
 
 /* Each value in `ready` is a due time. In its lowest GROUP_AVOID_BITS bits, it has the number of a
  * member that should not get the message again, if possible. */
@@ -89,6 +90,7 @@ struct group {
     struct group_deaths deaths;
     struct group_suspects suspects;
     struct group_counting counting;
+    struct group_requeued requeued;
     struct group_priorities *priorities; /* NULL: it has none, or is not started */
     struct group_bucket *bucket;         /* it outlasts the rest of the leader's memory */
 };

@@ -26,8 +26,11 @@ static const unsigned rows[] = {
 unsigned group_rules(const struct group_limits *limits, const struct group_member *member)
 {
     if (limits->is_queue) {
-        return rows[ROW_QUEUE] |
-               (limits->on_crash != GROUP_CRASH_COUNT ? RULE_LOSS_IS_EXCUSED : 0U);
+        /* Only AMQP's quorum queues count crashes. Without a limit, no failure ends a job. */
+        bool is_quorum = limits->on_crash == GROUP_CRASH_COUNT;
+        bool is_endless = is_quorum && limits->dlq.max_failed == 0 && !limits->has_priorities;
+        return rows[ROW_QUEUE] | (is_quorum ? 0U : RULE_LOSS_IS_EXCUSED) |
+               (is_endless ? RULE_FAILURES_GO_BACK : 0U);
     }
     return rows[limits->is_push ? ROW_PUSH : ROW_NATIVE] |
            rows[limits->is_share ? ROW_SHARE : ROW_NATIVE] |

@@ -63,6 +63,8 @@ enum group_rule {
     RULE_ABSENCE_IS_LOSS = 1 << 17,
     /* A dead letter is forgotten once its copy is stored, so it cannot be replayed. */
     RULE_FORGETS_DEAD = 1 << 18,
+    /* A nacked message goes to the back (requeued.h). This overrides RULE_KEEPS_PLACES. */
+    RULE_FAILURES_GO_BACK = 1 << 19,
 };
 
 /* The rules of a group together with those of a member, as bits. `member` may be NULL. */

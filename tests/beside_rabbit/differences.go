@@ -88,14 +88,6 @@ var scenes = []scene{
 		c.sync()
 		return c.take(queue, 1, true)
 	}},
-	{"quorum queues", "b", "a", func(c *channel, queue string) string {
-		c.declare(queue, durable, table{"x-queue-type": "quorum", "x-delivery-limit": -1})
-		c.store(queue, "a")
-		c.store(queue, "b")
-		c.take(queue, 1, false)
-		c.answer("requeue", 1, false)
-		return c.take(queue, 1, true)
-	}},
 	{"dead letters", "ba", "ab", func(c *channel, queue string) string {
 		dead, _ := c.declare(queue+".dead", durable, nil)
 		c.declare(queue, durable, deadLettersTo(dead, table{}))

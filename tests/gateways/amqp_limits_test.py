@@ -5,7 +5,7 @@ from typing import Any
 
 from amqp_wire import Wire, message
 from gateway_node import Node, main, wait_for
-from pika.spec import Basic, Confirm, Queue  # type: ignore[import]
+from pika.spec import Basic, Channel, Confirm, Queue  # type: ignore[import]
 
 REFUSES: dict[str, Any] = {"x-overflow": "reject-publish"}
 RELAY_INFO = "-ojson", "stream", "info", "_amqp.relay"
@@ -137,6 +137,22 @@ def test_a_queue_shows_limits_and_purges_its_waiting_letters(_: Node) -> None:
             assert sorted(got) == [b"first", b"later", b"spared"]
             wait_for(lambda: json.loads(node.adminctl(*RELAY_INFO))["records"] == 0)
             assert wire.ready("dead") == 0
+
+
+def test_without_a_delivery_limit_a_requeued_message_goes_to_the_back(node: Node) -> None:
+    endless: dict[str, Any] = {"x-queue-type": "quorum", "x-delivery-limit": -1}
+    with Wire(node) as wire:
+        wire.declare("endless", range(1, 6), **endless)
+        for _ in range(3):
+            wire.call(Basic.Get(queue="endless"))
+        for ready, tag in enumerate((2, 1), start=3):
+            wire.send(Basic.Nack(tag, requeue=True))
+            wait_for(lambda: wire.ready("endless") == ready)  # noqa: B023
+        store(node, "endless", 6)
+        wire.call(Channel.Close(200, "", 0, 0))  # what it still holds keeps its place
+    with Wire(node) as wire:
+        wire.consume("endless")
+        assert wire.numbers(6) == [3, 4, 5, 2, 1, 6]
 
 
 if __name__ == "__main__":
