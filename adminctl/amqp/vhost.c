@@ -179,19 +179,6 @@ static void refuse_parameters(struct vhost *self)
         definitions_refuse(self->file, part, "the %s '%s'" AMQP_UNSUPPORTED,
                            item_text(item, "component"), part.name);
     }
-    ITEM_EACH (item, self->items, "vhosts") {
-        const struct part part = {"parameter", "default_queue_type", self->name};
-        const char *type = item_text(
-            json_object_get(item, part.name) != NULL ? item : json_object_get(item, "metadata"),
-            part.name);
-        if (type[0] != '\0' &&
-            !text_is_among(span_of(type), "classic undefined rabbit_classic_queue")) {
-            definitions_refuse(self->file, part,
-                               "the default queue type '%s'" AMQP_UNSUPPORTED
-                               ": programs must give x-queue-type",
-                               type);
-        }
-    }
 }
 
 /* --- requests --- */
@@ -252,6 +239,30 @@ static void plan_policy(struct vhost *self, const json_t *item)
     buf_set(&self->policies, buf_span(&text));
 }
 
+static void plan_default_type(struct vhost *self, const json_t *item)
+{
+    LOCAL_BUF(text);
+    const struct part part = {"parameter", "default_queue_type", self->name};
+    const char *type = item_text(
+        json_object_get(item, part.name) != NULL ? item : json_object_get(item, "metadata"),
+        part.name);
+    bool is_quorum = text_is_among(span_of(type), "quorum rabbit_quorum_queue");
+    if (type[0] == '\0' || strcmp(type, "undefined") == 0) {
+        return;
+    }
+    if (!is_quorum && !text_is_among(span_of(type), "classic rabbit_classic_queue")) {
+        definitions_refuse(self->file, part, "the default queue type '%s'" AMQP_UNSUPPORTED, type);
+        return;
+    }
+    buf_set(&text, buf_span(&self->policies));
+    amqp_default_type_set(&text, is_quorum);
+    if (!span_equal(buf_span(&text), buf_span(&self->policies)) &&
+        !definitions_skip(self->file, part)) {
+        import_note(self->import, part, is_quorum ? IMPORT_CREATE : IMPORT_UPDATE);
+        buf_set(&self->policies, buf_span(&text));
+    }
+}
+
 static int plan_policies(struct vhost *self)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, relay);
@@ -262,6 +273,9 @@ static int plan_policies(struct vhost *self)
     struct span stored =
         span_or_empty(relay != NULL ? relay->stream->spec->gateway : AMQP_RELAY_MARK);
     buf_set(&self->policies, stored);
+    ITEM_EACH (item, self->items, "vhosts") {
+        plan_default_type(self, item);
+    }
     ITEM_EACH (item, self->items, "policies") {
         plan_policy(self, item);
     }

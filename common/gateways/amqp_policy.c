@@ -12,7 +12,8 @@
 #include "common/gateways/amqp_queue.h"
 #include "common/gateways/amqp_text.h"
 
-#define LINE_START "amqp.policy="
+#define LINE_START   "amqp.policy="
+#define DEFAULT_TYPE "amqp.queue_type"
 
 #define NUMBER_KEYS                                                                                \
     "expires message-ttl max-length max-length-bytes delivery-limit consumer-timeout"
@@ -181,4 +182,27 @@ struct span amqp_policy_find(struct span gateway, const struct amqp_declared *ob
     buf_reset(room);
     (void) amqp_text_read_table(best, room); /* what comes before a fault counts */
     return buf_span(room);
+}
+
+/* --- the default type --- */
+
+void amqp_default_type_set(struct buf *gateway, bool is_quorum)
+{
+    const struct span quorum = span_of("quorum");
+    if (is_quorum != span_equal(label_of(buf_span(gateway), DEFAULT_TYPE), quorum)) {
+        label_replace(gateway, span_of(DEFAULT_TYPE), is_quorum ? &quorum : NULL);
+        gateway->size -= gateway->size != 0; /* the last line has no newline */
+    }
+}
+
+void amqp_default_type_apply(struct span gateway, struct amqp_declared *queue, struct buf *room)
+{
+    if (!span_is(label_of(gateway, DEFAULT_TYPE), "quorum") || !queue->is_durable ||
+        queue->is_auto_delete || queue->owner.size != 0 ||
+        amqp_declared_argument(queue, "x-queue-type").type != 0) {
+        return;
+    }
+    buf_set(room, queue->arguments);
+    amqp_put_text_field(room, "x-queue-type", span_of("quorum"));
+    queue->arguments = buf_span(room);
 }

@@ -24,4 +24,10 @@ void amqp_policy_set(struct buf *gateway, const struct amqp_policy *self);
 struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
                              struct buf *room);
 
+/* The vhost's default type of queues is another line of that text: `amqp.queue_type=quorum`. */
+void amqp_default_type_set(struct buf *gateway, bool is_quorum);
+/* Give a queue without x-queue-type the default type, if its flags allow that. Its new arguments
+ * are then in `room`, whose content is replaced. */
+void amqp_default_type_apply(struct span gateway, struct amqp_declared *queue, struct buf *room);
+
 #endif

@@ -142,7 +142,7 @@ def test_nothing_changes_until_all_that_is_refused_is_skipped(node: Node) -> Non
         "bindings": [binding("hash", "fine"), binding("inner", "fine")],
         "policies": [{"name": "far", "pattern": "", "definition": {"federation-upstream": "x"}}],
         "parameters": [{"name": "move", "component": "shovel"}],
-        "vhosts": [{"name": "/", "metadata": {"default_queue_type": "quorum"}},
+        "vhosts": [{"name": "/", "metadata": {"default_queue_type": "stream"}},
                    {"name": "default"}],
     }
     skips = skips_for(node, content)
@@ -197,6 +197,27 @@ def test_one_login_has_its_own_rights_in_each_of_its_vhosts(node: Node) -> None:
                                 ("operator", "near/stream:a", "all namespaces")]:
         assert words in fails(node, "user", "set", "roamer", "--role", role,
                               "--rule", f"deny pub {target}")
+
+
+def test_a_vhosts_default_type_holds_for_queues_that_can_have_it(node: Node) -> None:
+    def default(kind: str) -> Json:
+        return {"vhosts": [{"name": "typed", "metadata": {"default_queue_type": kind}}]}
+
+    def types() -> list[str]:
+        queues = json.loads(node.adminctl("-N", "typed", "-ojson", "queue", "ls"))
+        return [each["type"] for each in sorted(queues, key=lambda each: str(each["name"]))]
+
+    with pika.BlockingConnection(pika.URLParameters(node.amqp_url(vhost="typed"))) as connection:
+        channel = connection.channel()
+        channel.queue_declare("a", durable=True)
+        assert actions(node, default("quorum")) == {"default_queue_type": "created"}
+        for name in "abb":
+            channel.queue_declare(name, durable=True)
+        channel.queue_declare("c", durable=True, auto_delete=True)
+        channel.queue_declare("d", durable=True, arguments={"x-queue-type": "classic"})
+        assert actions(node, default("classic")) == {"default_queue_type": "updated"}
+        channel.queue_declare("e", durable=True)
+        assert types() == ["classic", "quorum", "classic", "classic", "classic"]
 
 
 def test_a_quota_of_the_last_vhost_stops_the_first_one_too(node: Node) -> None:

@@ -150,6 +150,15 @@ void amqp_take_policy(const struct amqp_client *client, struct amqp_declared *ob
     }
 }
 
+void amqp_take_default_type(const struct amqp_client *client, struct amqp_declared *queue,
+                            struct buf *room)
+{
+    const struct catalog_stream *relay = relay_of(client);
+    if (relay != NULL) {
+        amqp_default_type_apply(stream_spec_view(relay->spec).gateway, queue, room);
+    }
+}
+
 void amqp_put_relay(const struct amqp_client *client, struct buf *ensure_all)
 {
     const struct catalog_stream *relay = relay_of(client);

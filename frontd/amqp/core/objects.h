@@ -62,6 +62,9 @@ bool amqp_ensures_have_failed(struct amqp_channel *channel, gateway_step_fn *aga
 /* Give a new object its policy, which borrows `room`. */
 void amqp_take_policy(const struct amqp_client *client, struct amqp_declared *object,
                       struct buf *room);
+/* Give a queue the vhost's default type, as amqp_default_type_apply does. */
+void amqp_take_default_type(const struct amqp_client *client, struct amqp_declared *queue,
+                            struct buf *room);
 /* Append to an EnsureAll what the vhost lacks of the relay. */
 void amqp_put_relay(const struct amqp_client *client, struct buf *ensure_all);
 /* If the vhost's relay was deleted, create it, begin again, and return true. */

@@ -113,9 +113,13 @@ static void declare_create(struct amqp_channel *channel)
     LOCAL_BUF(room);
     LOCAL_BUF(problem);
     LOCAL_BUF(ensures);
+    LOCAL_BUF(arguments);
     struct amqp_declared wanted = wanted_by(channel);
     if (!amqp_allows_passing_on(channel, &wanted)) {
         return;
+    }
+    if (!work_of(channel)->has_new_name) { /* the server names no quorum queue */
+        amqp_take_default_type(channel->client, &wanted, &arguments);
     }
     amqp_take_policy(channel->client, &wanted, &room);
     if (!amqp_queue_check(&wanted, &problem)) {
@@ -146,7 +150,12 @@ static void declare_replacing(struct gateway_call *call)
 static bool declare_agrees(struct amqp_channel *channel, const struct amqp_object *queue,
                            struct buf *problem)
 {
+    LOCAL_BUF(arguments);
     struct amqp_declared wanted = wanted_by(channel);
+    if (amqp_queue_is_quorum(
+            &queue->declared)) { /* a classic queue may be older than the default */
+        amqp_take_default_type(channel->client, &wanted, &arguments);
+    }
     return amqp_queue_agrees(&wanted, &queue->declared, problem);
 }
 
