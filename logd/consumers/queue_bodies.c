@@ -1,5 +1,5 @@
-/* queue_bodies: sums the bodies of a queue's waiting messages, for its limits in bytes. The stream's
- * size does not serve: it includes keys, headers and held messages.
+/* queue_bodies: sums the bodies of a queue's waiting messages, for its limits in bytes. The
+ * stream's size does not serve: it includes keys, headers and held messages.
  *
  * Owns an index in the leader's memory, with 16 bytes for each message. The index is built only
  * when the stream's size exceeds a limit. It has no state of its own for a message, because the

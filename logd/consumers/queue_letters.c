@@ -46,7 +46,7 @@ int queue_letters_purge(struct groups *self)
 {
     struct queue_letters *letters = &self->queue->letters;
     struct waiting_letters_view report = current_report(self);
-    /* The offset stays while the purge waits, or a steady flow of letters would never let it end. */
+    /* The offset stays while the purge waits, or a steady flow of letters would prolong it. */
     bool is_repeated = groups_now_ms(self) < letters->purges_until_ms;
     if (!is_repeated && report.count != 0 && report.end > purged_end(self, report.relay)) {
         struct group_note_view note = group_note_view(group_note(self->queue->hosted->group));

@@ -1,5 +1,5 @@
-/* queue_limits: drops the head of a queue while it has expired, or while too much waits. Counts what
- * waits for the limits that refuse publishes. Must never drop a message that is held, that a
+/* queue_limits: drops the head of a queue while it has expired, or while too much waits. Counts
+ * what waits for the limits that refuse publishes. Must never drop a message that is held, that a
  * waiting member can take on its arrival, or because of a count that may be too high. */
 #include "common/wire/batch.h"
 #include "common/wire/log.pb-c.h"

@@ -1,9 +1,9 @@
 /* requeued: with RULE_FAILURES_GO_BACK, a message that its member nacks goes to the back of the
- * queue. Only for the files of the group, and only in the leader's memory: with the next leader, the
- * message has its old place again.
+ * queue. Only for the files of the group, and only in the leader's memory: with the next leader,
+ * the message has its old place again.
  *
- * Such a message is ready. Instead of a due time, it has the *serial* of its nack, so it follows the
- * other ready messages. A *mark* says which new messages go before it, too. */
+ * Such a message is ready. Instead of a due time, it has the *serial* of its nack, so it follows
+ * the other ready messages. A *mark* says which new messages go before it, too. */
 #ifndef LOGD_GROUP_REQUEUED_H
 #define LOGD_GROUP_REQUEUED_H
 

@@ -1,6 +1,6 @@
-/* sources: a dead letter that waits for its target still belongs to its *source*, the queue in which
- * it has died. This file reports the waiting letters to each source, and learns from the answer
- * which of them are purged (logd/consumers/queue_letters.c).
+/* sources: a dead letter that waits for its target still belongs to its *source*, the queue in
+ * which it has died. This file reports the waiting letters to each source, and learns from the
+ * answer which of them are purged (logd/consumers/queue_letters.c).
  *
  * Owns the counts, which last as long as the relay's connection. A new relay counts a letter when
  * the letter is tried again. Must never confirm a purge while a purged letter is being sent. */
