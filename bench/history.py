@@ -17,7 +17,9 @@ READ_AGAIN = 'echo 19 > /proc/self/autogroup; while "$@"; do :; done'
 
 def node_with_journal(settings: Settings, programs: str, mib: int) -> Railgun:
     """Its journal keeps no more than this: older records are sealed into chunks."""
-    return Railgun(settings, programs, logd_conf=f'history.journal = "{mib}M";')
+    node = Railgun(settings, programs)
+    node.daemon_env["RAILGUN_LOGD_HISTORY_JOURNAL"] = f"{mib}M"
+    return node
 
 
 def bytes_in(node: Railgun, folder: str) -> int:
@@ -50,6 +52,16 @@ def sealing(settings: Settings, programs: str) -> dict[str, str]:
             "read in order from chunks, records a second": f"{read['msgs_per_s']:,.0f}"}
 
 
+def burst(settings: Settings, programs: str) -> dict[str, str]:
+    """With the default settings, and three times as much as the journal keeps by them."""
+    with Railgun(settings, programs) as node:
+        published = node.run("publish", "s", {"count": settings.records(3_000_000), "size": 1000})
+        start = node.restart()
+    return {"publish a burst of 1,000-byte records, records a second":
+            f"{published['msgs_per_s']:,.0f}",
+            "… start right afterwards, until all daemons are ready": f"{start:.1f} s"}
+
+
 def large_node(settings: Settings, programs: str) -> dict[str, str]:
     count, streams = settings.scaled(1_100_000), settings.scaled(1_000)
     tail = {"clients": 2, "amount": 500, "longer": 4}
@@ -79,5 +91,5 @@ def large_node(settings: Settings, programs: str) -> dict[str, str]:
 
 
 def old_records(settings: Settings) -> Section:
-    return Section(report.by_build(
-        settings, lambda programs: sealing(settings, programs) | large_node(settings, programs)))
+    return Section(report.by_build(settings, lambda programs: (
+        sealing(settings, programs) | burst(settings, programs) | large_node(settings, programs))))

@@ -43,9 +43,15 @@ class Railgun(Server):
         with open(self.path("run", "frontd-0.port", node=node), encoding="ascii") as file:
             return int(file.read())
 
+    def knows_bursts(self) -> bool:
+        """An older build always seals at once."""
+        return "burst =" in output_of([os.path.join(self.programs, "logd"), "--print-config"])
+
     def start(self) -> None:
         if self.seals_at_once:
             self.daemon_env |= SMALL_JOURNAL
+        if "RAILGUN_LOGD_HISTORY_JOURNAL" in self.daemon_env and self.knows_bursts():
+            self.daemon_env["RAILGUN_LOGD_HISTORY_BURST"] = "0"  # as under a load that lasts
         for node in range(self.nodes):
             self.start_node(node)
         if self.nodes > 1:

@@ -61,6 +61,8 @@ static const struct conf_key logd_keys[] = {
     KEY("history.journal", CONF_SIZE, options.seal_above, "1G", MIB(1), MIB(1 << 20),
         "Size of the journal above which its older records are copied. A burst may take eight "
         "times as much. Both are at most a tenth of the disk."),
+    KEY("history.burst", CONF_DURATION, options.burst_ms, "1m", 0, 3600000,
+        "Longest burst of publishes whose records are copied only afterwards; 0: none."),
     KEY("history.local", CONF_SIZE, options.local_bytes, "0", 0, MIB(1 << 20),
         "Size of these files above which they are deleted, oldest first, if the object store has "
         "their records; 0: half of the disk."),

@@ -99,6 +99,7 @@ void logd_options_default(struct logd_options *self)
         .reread_ms = LOGD_REREAD_MS,
         .unread_ms = 60000,
         .seal_above = UINT64_C(1) << 30,
+        .burst_ms = 60000,
         .ship_above = LOGD_SHIP_ABOVE,
         .ship_ms = LOGD_SHIP_MS,
         .ship_look_ms = LOGD_SHIP_LOOK_MS,

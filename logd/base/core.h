@@ -77,6 +77,7 @@ struct logd_options {
     const struct fs_ops *chunk_ops; /* for tests; NULL: the system */
     bool seals;                     /* copy older records from the journal into chunks */
     uint64_t seal_above;            /* ... when the journal is larger than this */
+    uint64_t burst_ms;              /* sealing waits for the end of a burst, up to this time */
     struct span store_keys;         /* the master keys of the object store; empty: none */
     uint64_t ship_above;            /* upload so many bytes together, before compression */
     uint64_t ship_ms;               /* upload all records in this interval */

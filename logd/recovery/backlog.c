@@ -47,7 +47,8 @@ static void follow_burst(struct backlog *self, const struct logd *logd)
     struct journal_stats stats = journal_stats_read(logd->journal);
     uint64_t now_ms = timesource_monotonic_ms(logd->time);
     burst_sample(&self->burst, now_ms, stats.bytes);
-    self->burst_room = burst_is_under_way(&self->burst, now_ms) ? room_for_burst(logd) : 0;
+    bool is_burst = burst_is_under_way(&self->burst, now_ms, logd->options.burst_ms);
+    self->burst_room = is_burst ? room_for_burst(logd) : 0;
     uint64_t beyond = stats.disk_bytes - min_u64(stats.disk_bytes, backlog_journal_goal(logd));
     self->burst_bytes = min_u64(max_u64(self->burst_room, self->burst_bytes), beyond);
 }

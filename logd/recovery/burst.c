@@ -21,7 +21,7 @@ void burst_sample(struct burst *self, uint64_t now_ms, uint64_t written_bytes)
     self->sampled_bytes = written_bytes;
 }
 
-bool burst_is_under_way(const struct burst *self, uint64_t now_ms)
+bool burst_is_under_way(const struct burst *self, uint64_t now_ms, uint64_t longest_ms)
 {
-    return now_ms < self->until_ms && now_ms - self->began_ms < BURST_MS_MAX;
+    return now_ms < self->until_ms && now_ms - self->began_ms < longest_ms;
 }

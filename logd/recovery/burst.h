@@ -2,8 +2,7 @@
  * about as much processor time as storing, so a burst is faster if it is sealed afterwards.
  *
  * A burst begins when the journal is written at BURST_BYTES_PER_S or faster, and ends after
- * BURST_PAUSE_MS at a lower rate. A load that lasts longer than BURST_MS_MAX is no burst: waiting
- * would gain nothing, and the records would have left the page cache before they are sealed. */
+ * BURST_PAUSE_MS at a lower rate. */
 #ifndef LOGD_RECOVERY_BURST_H
 #define LOGD_RECOVERY_BURST_H
 
@@ -13,7 +12,6 @@
 enum {
     BURST_BYTES_PER_S = 32 << 20,
     BURST_PAUSE_MS = 5000,
-    BURST_MS_MAX = 60000,
 };
 
 /* All zero: nothing was written yet. */
@@ -26,6 +24,8 @@ struct burst {
 
 /* Note how many bytes the journal has written since the daemon's start. */
 void burst_sample(struct burst *self, uint64_t now_ms, uint64_t written_bytes);
-bool burst_is_under_way(const struct burst *self, uint64_t now_ms);
+/* A load that lasts longer than `longest_ms` is no burst: waiting would gain nothing, and the
+ * records would have left the page cache before they are sealed. */
+bool burst_is_under_way(const struct burst *self, uint64_t now_ms, uint64_t longest_ms);
 
 #endif

@@ -9,7 +9,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/logd/node_lib.h"
 
-enum { FAST = BURST_BYTES_PER_S + (1 << 20), SLOW = BURST_BYTES_PER_S / 2 };
+enum { FAST = BURST_BYTES_PER_S + (1 << 20), SLOW = BURST_BYTES_PER_S / 2, LONGEST_MS = 60000 };
 
 /* Write for some seconds. Returns whether a burst is under way afterwards. */
 static bool bursts_after(struct burst *burst, uint64_t seconds, uint64_t bytes_per_s)
@@ -17,7 +17,7 @@ static bool bursts_after(struct burst *burst, uint64_t seconds, uint64_t bytes_p
     for (uint64_t i = 0; i < seconds; i++) {
         burst_sample(burst, burst->sampled_ms + 1000, burst->sampled_bytes + bytes_per_s);
     }
-    return burst_is_under_way(burst, burst->sampled_ms);
+    return burst_is_under_way(burst, burst->sampled_ms, LONGEST_MS);
 }
 
 TEST(a_burst_begins_with_a_high_rate_and_outlasts_a_short_pause)
@@ -25,6 +25,7 @@ TEST(a_burst_begins_with_a_high_rate_and_outlasts_a_short_pause)
     struct burst burst = {0};
     ck_assert(!bursts_after(&burst, 10, SLOW));
     ck_assert(bursts_after(&burst, 1, FAST));
+    ck_assert(!burst_is_under_way(&burst, burst.sampled_ms, 0));
     ck_assert(bursts_after(&burst, BURST_PAUSE_MS / 1000 - 1, 0));
     ck_assert(!bursts_after(&burst, 1, 0));
 }
@@ -33,13 +34,13 @@ TEST(one_large_batch_is_no_burst)
 {
     struct burst burst = {0};
     burst_sample(&burst, 10, 4 << 20);
-    ck_assert(!burst_is_under_way(&burst, 10));
+    ck_assert(!burst_is_under_way(&burst, 10, LONGEST_MS));
 }
 
 TEST(a_load_that_goes_on_is_no_burst_until_it_has_paused)
 {
     struct burst burst = {0};
-    ck_assert(bursts_after(&burst, BURST_MS_MAX / 1000, FAST));
+    ck_assert(bursts_after(&burst, LONGEST_MS / 1000, FAST));
     for (unsigned i = 0; i < 100; i++) {
         ck_assert(!bursts_after(&burst, 1, FAST));
         ck_assert(!bursts_after(&burst, 2, SLOW));
