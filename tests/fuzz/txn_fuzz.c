@@ -25,16 +25,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     struct outbox outbox;
     struct buf state = {0};
-    uint64_t node_bytes = 0;
-    outbox_init(&outbox, &node_bytes);
+    struct outboxes all = {0};
+    list_init(&all.targets);
+    outbox_init(&outbox, &all);
     (void) outbox_read(&outbox, bytes);
     (void) outbox_apply_txn(&outbox, 1000, &entry.payload);
     outbox_apply_forwarded(&outbox, bytes);
-    uint64_t before = node_bytes;
+    uint64_t before = all.bytes;
     outbox_write(&outbox, true, &state);
-    INVARIANT(outbox_read(&outbox, buf_span(&state)) == 0 && node_bytes == before);
+    INVARIANT(outbox_read(&outbox, buf_span(&state)) == 0 && all.bytes == before);
     outbox_clear(&outbox);
-    INVARIANT(node_bytes == 0);
+    INVARIANT(all.bytes == 0 && list_is_empty(&all.targets));
     buf_release(&state);
     return 0;
 }
