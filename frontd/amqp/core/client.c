@@ -205,10 +205,22 @@ static bool has_input_room(const struct amqp_client *self)
                (is_scarce ? AMQP_FRAME_MIN : settings->publish_window_bytes / 2);
 }
 
-/* Only more input can free the memory of incomplete bodies and of open transactions. */
+static bool is_committing(const struct amqp_client *self)
+{
+    LIST_EACH (const struct amqp_channel, channel, &self->busy, of_busy) {
+        if (channel->running != NULL && channel->running->id == AMQP_TX_COMMIT) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Only more input can free the memory of incomplete bodies and of open transactions. A client that
+ * waits for its commit has no input to give, and must not count as stalled. */
 static bool ask_budget(const struct amqp_client *self)
 {
-    uint64_t arrived = self->input.incomplete_bytes + self->tx_bytes;
+    uint64_t open_bytes = self->tx_bytes != 0 && !is_committing(self) ? self->tx_bytes : 0;
+    uint64_t arrived = self->input.incomplete_bytes + open_bytes;
     return budget_ask(self->gateway.conn, arrived, arrived + self->input.missing_bytes);
 }
 
