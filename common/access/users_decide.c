@@ -111,7 +111,8 @@ static int check_guest_rules(struct draft *draft)
         return draft_refuse(draft, ERR_BAD_REQUEST,
                             "an operator's rules hold in all namespaces: leave out the namespace");
     }
-    return guest_rules_admit(user, span_of(user->namespace_))
+    LOCAL_BUF(room);
+    return guest_rules_pick(user, span_of(user->namespace_), &room).n_rules != 0
                ? draft_refuse(draft, ERR_BAD_REQUEST,
                               "a rule names the user's own namespace: leave that out")
                : 0;

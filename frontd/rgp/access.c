@@ -232,20 +232,18 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     if (name != NULL && user == NULL) {
         return frame_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
-    bool is_guest = user != NULL && guest_rules_admit(user, self->namespace_);
-    __attribute__((cleanup(rules_destroy))) struct rules *rules =
-        is_guest       ? guest_rules_new(user, self->namespace_)
-        : user != NULL ? rules_ref(users_rules(catalog_users(self->frontd->catalog), user))
-                       : NULL;
-    uint32_t verbs = is_guest ? 0 : user != NULL ? user_verbs(user) : self->who.verbs;
-    const struct named_rules named = {
-        rules, self->frontd->catalog,
-        user != NULL && !is_guest ? span_of_field(user->namespace_) : self->namespace_, false};
-    if (wish.kind == RULES_SUBJECT && !rules_have(rules, RULES_SUBJECT)) {
+    struct span namespace_ = user == NULL || guest_rules_admit(user, self->namespace_)
+                                 ? self->namespace_
+                                 : span_of_field(user->namespace_);
+    __attribute__((cleanup(rights_release))) struct rights rights =
+        user != NULL ? rights_in_namespace(catalog_users(self->frontd->catalog), user, namespace_)
+                     : (struct rights){.verbs = self->who.verbs};
+    const struct named_rules named = {rights.rules, self->frontd->catalog, namespace_, false};
+    if (wish.kind == RULES_SUBJECT && !rules_have(rights.rules, RULES_SUBJECT)) {
         return frame_refuse(self, view, ERR_BAD_REQUEST,
                             "the user has no subject: rules: ask about a topic or a stream");
     }
-    enum rules_reach reach = reach_of(named, verbs, &wish, &reason);
+    enum rules_reach reach = reach_of(named, rights.verbs, &wish, &reason);
     bool is_allowed = reach != RULES_NONE;
     LOCAL_BUF(text);
     buf_append_text(&text, reach == RULES_SOME ? "except what is denied, as by: " : "");

@@ -207,18 +207,14 @@ static void forget_credential(struct identity *who)
 static void take_rights(struct session *session, const Railgun__User *user)
 {
     struct identity *who = &session->who;
-    bool is_guest =
-        (user_verbs(user) & ACCESS_OPERATE) == 0 && !span_is(session->namespace_, user->namespace_);
-    uint32_t verbs = is_guest ? 0 : user_verbs(user);
-    struct rules *base =
-        is_guest ? guest_rules_new(user, session->namespace_)
-                 : rules_ref(users_rules(catalog_users(session->frontd->catalog), user));
-    struct rules *rules = rules_narrow(base, who->narrowing);
-    bool is_same = who->verbs == verbs && rules_equal(who->rules, rules);
-    rules_destroy(&base);
+    struct rights rights =
+        rights_in_namespace(catalog_users(session->frontd->catalog), user, session->namespace_);
+    struct rules *rules = rules_narrow(rights.rules, who->narrowing);
+    bool is_same = who->verbs == rights.verbs && rules_equal(who->rules, rules);
+    rights_release(&rights);
     rules_destroy(&who->rules);
     who->rules = rules;
-    who->verbs = verbs;
+    who->verbs = rights.verbs;
     if (!is_same && conn_state(session->conn) != CONN_CONNECTED) {
         session->frontd->rights_changed(session);
     }

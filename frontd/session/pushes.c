@@ -1,7 +1,7 @@
 /* pushes: see the header. Owns nothing. */
 #include "frontd/session/pushes.h"
 
-#include "common/access/users.h"
+#include "common/access/guest_rules.h"
 #include "common/base/err.h"
 #include "common/base/search.h"
 #include "common/base/str.h"
@@ -60,11 +60,11 @@ static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
     if (user == NULL || user->created_us != push.maker_created_us) {
         return false; /* deleted; somebody else may have the name now */
     }
-    uint32_t verbs = user_verbs(user);
-    struct rules *rules = users_rules(catalog_users(frontd->catalog), user);
-    return ((verbs & ACCESS_OPERATE) != 0 || span_is(namespace_, user->namespace_)) &&
-           may_read((struct named_rules){rules, frontd->catalog, namespace_, false}, verbs,
-                    group->stream, group->name);
+    struct rights rights = rights_in_namespace(catalog_users(frontd->catalog), user, namespace_);
+    bool may = may_read((struct named_rules){rights.rules, frontd->catalog, namespace_, false},
+                        rights.verbs, group->stream, group->name);
+    rights_release(&rights);
+    return may;
 }
 
 /* Why a push must not be served, as its state; NULL: it may. */

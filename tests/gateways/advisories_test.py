@@ -87,6 +87,18 @@ def test_only_operators_see_requests_and_nobody_hears_of_a_denied_stream(node: N
     peer.api("STREAM.DELETE.kept")
 
 
+def test_a_deny_rule_for_another_namespace_keeps_advisories_out_of_its_streams(_: Node) -> None:
+    with Node("--nats-port", "0") as node:
+        rules = "--rule=allow sub default/stream:#", "--rule=deny sub default/stream:secret"
+        node.adminctl("-N", "away", "user", "add", "guest", "--role=read", *rules)
+        peer = Peer(node.address("nats"))
+        peer.api("STREAM.CREATE.kept", {"subjects": ["$JS.EVENT.>"], "no_ack": True})
+        peer.api("STREAM.CREATE.secret")
+        peer.api("STREAM.CREATE.last")
+        wait_for(lambda: "STREAM.CREATED.last" in node.adminctl("read", "kept", "-f", "%k "))
+        assert "secret" not in node.adminctl("read", "kept", "-f", "%k ")
+
+
 def check_a_cluster_announces_once(nodes: list[Node]) -> None:
     """For nats_cluster_test."""
     client = watcher(nodes[2], f"{ADVISORY}STREAM.*.once")

@@ -192,6 +192,8 @@ def test_one_login_has_its_own_rights_in_each_of_its_vhosts(node: Node) -> None:
     assert "yes" in node.adminctl("-N", "near", "auth", "can-i", "ensure", "stream:new",
                                   "--user", "roamer")
     assert fails_with("320", lambda: links["far"].connection.sleep(PATIENCE))
+    node.adminctl("user", "set", "roamer", "--role=admin", "--rule=deny pub far/stream:a")
+    assert is_turned_away(530, node, "roamer", "roamer", virtual_host="far")  # nothing is allowed
     for role, target, words in [("read", "default/stream:a", "own namespace"),
                                 ("read", "near/topic:a", "only stream: and exchange:"),
                                 ("operator", "near/stream:a", "all namespaces")]:

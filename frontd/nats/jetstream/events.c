@@ -2,7 +2,7 @@
  * for a route. Must never delay a client: if too many wait, new ones are dropped and counted. */
 #include "frontd/nats/jetstream/private.h"
 
-#include "common/access/users.h"
+#include "common/access/guest_rules.h"
 #include "common/base/name.h"
 #include "common/base/topic.h"
 
@@ -26,7 +26,6 @@ struct event {
 struct denied {
     struct list link;
     const Railgun__User *user;
-    struct rules *rules;
 };
 
 struct jet_events {
@@ -73,7 +72,6 @@ bool jet_event_is_wanted(struct jetstream *shared, struct span namespace_, struc
 static void denied_forget(struct jet_events *self)
 {
     LIST_POP_EACH (struct denied, one, &self->denied, link) {
-        rules_destroy(&one->rules);
         mem_free(one);
     }
 }
@@ -83,9 +81,10 @@ static void denied_learn(struct jet_events *self, const struct users *users)
     denied_forget(self);
     for (size_t i = 0; i < users_count(users); i++) {
         const Railgun__User *user = users_at(users, i);
-        if (rules_have_deny(users_rules(users, user), RULES_STREAM)) {
+        if (rules_have_deny(users_rules(users, user), RULES_STREAM) ||
+            guest_rules_have_deny(user)) {
             struct denied *one = MEM_NEW(struct denied);
-            *one = (struct denied){.user = user, .rules = rules_ref(users_rules(users, user))};
+            one->user = user;
             list_push_back(&self->denied, &one->link);
         }
     }
@@ -106,13 +105,13 @@ struct span jet_event_stream(struct jetstream *shared, struct span namespace_, s
         denied_learn(self, catalog_users(catalog));
     }
     LIST_EACH (const struct denied, one, &self->denied, link) {
-        struct named_rules rules = {one->rules, catalog, namespace_, false};
-        uint32_t verbs = user_verbs(one->user);
-        const char *home = or_empty(one->user->namespace_);
-        if (((verbs & ACCESS_OPERATE) != 0 ||
-             span_is(namespace_, home[0] != '\0' ? home : NAME_NAMESPACE)) &&
-            (named_rules_verbs(rules, verbs, stream) & (ACCESS_SUB | ACCESS_CONSUME)) != 0 &&
-            !screen_allows_event(rules, verbs, subject)) {
+        struct rights rights = rights_in_namespace(catalog_users(catalog), one->user, namespace_);
+        struct named_rules rules = {rights.rules, catalog, namespace_, false};
+        bool would_leak =
+            (named_rules_verbs(rules, rights.verbs, stream) & (ACCESS_SUB | ACCESS_CONSUME)) != 0 &&
+            !screen_allows_event(rules, rights.verbs, subject);
+        rights_release(&rights);
+        if (would_leak) {
             ++*self->dropped;
             return (struct span){0};
         }
