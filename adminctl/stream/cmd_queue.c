@@ -22,10 +22,15 @@ static void put_queue(struct output *out, const Railgun__ListItem *item)
         output_unknown(out, "held");
         output_unknown(out, "consumers");
         output_unknown(out, "dying");
-        output_unknown(out, "letters");
     }
     amqp_show_fields(out, &shown);
     output_text(out, "stream", span_or_empty(item->name));
+    /* This column is the last, so that scripts find the others in their places. */
+    if (shown.counts != NULL) {
+        output_number(out, "letters", shown.counts->letters);
+    } else {
+        output_unknown(out, "letters");
+    }
 }
 
 static int queue_ls(struct ctl *ctl)

@@ -130,7 +130,6 @@ void amqp_show_fields(struct output *out, const struct amqp_shown *self)
         output_number(out, "held", self->counts->held);
         output_number(out, "consumers", self->counts->consumers);
         output_number(out, "dying", self->counts->dying);
-        output_number(out, "letters", self->counts->letters);
     }
     if (amqp_show_type(self).size != 0) {
         add_declared(out, self);

@@ -453,6 +453,15 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
     return refusal->detail != NULL ? ERR_QUOTA : error;
 }
 
+/* A queue's waiting dead letters hold back only clients. If they held back the relay, two queues
+ * that send their dead letters to each other could stay empty and refuse them for ever. */
+static struct growth counted_load(const struct publish *publish, const struct queue_load *load)
+{
+    return publish->is_relayed
+               ? (struct growth){load->messages, load->bytes}
+               : (struct growth){load->messages + load->letters, load->bytes + load->letter_bytes};
+}
+
 /* A queue's limits count only the messages that wait, and only their bodies. */
 static int check_queue_limits(struct publish *publish, struct answer_error *refusal)
 {
@@ -462,10 +471,10 @@ static int check_queue_limits(struct publish *publish, struct answer_error *refu
         return publish->growth.records != 0 ? ERR_QUOTA : 0;
     }
     struct queue_load load = stream->logd->listeners->queue_load(stream->groups, false);
-    const char *limit = find_limit(publish, (struct growth){load.messages, load.bytes});
+    const char *limit = find_limit(publish, counted_load(publish, &load));
     if (limit != NULL && cause_is(CAUSE_FULL_OF_BYTES, span_of(limit))) {
         load = stream->logd->listeners->queue_load(stream->groups, true);
-        limit = find_limit(publish, (struct growth){load.messages, load.bytes});
+        limit = find_limit(publish, counted_load(publish, &load));
     }
     if (limit == NULL) {
         return 0;

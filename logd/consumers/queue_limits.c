@@ -124,8 +124,8 @@ struct queue_load queue_load(struct groups *self, bool counts_bytes)
         load.may_fall |= counts_bytes;
     }
     struct waiting_letters_view letters = queue_letters(self);
-    load.messages += letters.count;
-    load.bytes += letters.bytes;
+    load.letters = letters.count;
+    load.letter_bytes = letters.bytes;
     return load;
 }
 

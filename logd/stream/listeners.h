@@ -26,8 +26,10 @@ struct fetch_answer {
 /* What waits in a queue. */
 struct queue_load {
     uint64_t messages;
-    uint64_t bytes; /* of their bodies */
-    bool may_fall;  /* soon, and without a consumer's help; so these numbers must refuse nothing */
+    uint64_t bytes;   /* of their bodies */
+    uint64_t letters; /* its dead letters that wait in AMQP's relay */
+    uint64_t letter_bytes;
+    bool may_fall; /* soon, and without a consumer's help; so these numbers must refuse nothing */
 };
 
 /* What a room above the stream is told, on every replica. Any member may be NULL. */

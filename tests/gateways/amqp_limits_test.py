@@ -139,6 +139,30 @@ def test_a_queue_shows_limits_and_purges_its_waiting_letters(_: Node) -> None:
             assert wire.ready("dead") == 0
 
 
+def test_waiting_letters_do_not_keep_themselves_out_of_their_own_queue(node: Node) -> None:
+    with Wire(node) as wire:
+        wire.declare("loop", ["again"], **{"x-max-length": 1}, **REFUSES, **dead_to("loop"))
+        wire.call(Basic.Get(queue="loop"))
+        assert store(node, "loop", "next") == [True]
+        wire.send(Basic.Nack(1, requeue=False))
+        wait_for(lambda: letters(node, "loop") == 1)
+        wire.consume("loop", no_ack=True)
+        assert [wire.read(Basic.Deliver).body for _ in range(2)] == [b"next", b"again"]
+
+
+def test_a_new_queue_does_not_purge_the_letters_of_a_deleted_one_of_its_name(node: Node) -> None:
+    with Wire(node) as wire:
+        wire.declare("target", ["first"], **{"x-max-length": 1}, **REFUSES)
+        wire.declare("reborn", ["kept"], **{"x-message-ttl": 0}, **dead_to("target"))
+        wait_for(lambda: letters(node, "reborn") == 1)
+        wire.call(Queue.Delete(queue="reborn"))
+        wire.declare("reborn", ["purged"], **{"x-message-ttl": 0}, **dead_to("target"))
+        wait_for(lambda: letters(node, "reborn") != 0)
+        wire.call(Queue.Purge(queue="reborn"))
+        wire.consume("target", no_ack=True)
+        assert [wire.read(Basic.Deliver).body for _ in range(2)] == [b"first", b"kept"]
+
+
 def test_without_a_delivery_limit_a_requeued_message_goes_to_the_back(node: Node) -> None:
     endless: dict[str, Any] = {"x-queue-type": "quorum", "x-delivery-limit": -1}
     with Wire(node) as wire:

@@ -54,8 +54,10 @@ static void letter_read(struct letter *self, const struct batch_record *record, 
         }
         const struct amqp_death death = {note.queue, reason_of(reason), ts_us / 1000000,
                                          note.exchange, note.key};
+        const struct catalog_stream *source = amqp_routes_stream(routes, namespace_, note.queue);
         self->kind = LETTER_DEAD;
         self->queue = note.queue;
+        self->has_source = source != NULL && source->created_us <= ts_us;
         sending->exchange = note.exchange;
         sending->message = amqp_message_of_letter(record, note.queue, &table);
         amqp_death_apply(&death, &sending->message, &self->table);

@@ -16,6 +16,7 @@ struct letter {
     uint32_t failed;   /* so many attempts */
     enum { LETTER_UNKNOWN, LETTER_DEAD, LETTER_DELAYED, LETTER_PURGED } kind;
     struct span queue; /* in which it has died */
+    bool has_source;   /* that queue still exists; a new queue of the same name does not count */
     bool has_skipped;  /* a stream that is away */
     bool lacks_route;  /* and waits for one */
     struct buf tried;  /* log groups, as in `served` */

@@ -114,7 +114,7 @@ static void forget(struct sources *self, struct counted *counted)
 
 static bool has_waited(const struct letter *letter)
 {
-    return letter->kind == LETTER_DEAD && letter->failed != 0;
+    return letter->kind == LETTER_DEAD && letter->has_source && letter->failed != 0;
 }
 
 void sources_meet(struct sources *self, const struct letter *letter)
@@ -140,7 +140,7 @@ bool sources_judge(struct sources *self, struct letter *letter)
 void sources_settle(struct sources *self, const struct letter *letter, uint64_t delay_ms)
 {
     struct counted *counted = hash64_get(self->by_offset, letter->offset);
-    if (delay_ms == 0 || letter->kind != LETTER_DEAD) {
+    if (delay_ms == 0 || letter->kind != LETTER_DEAD || !letter->has_source) {
         if (counted != NULL) {
             forget(self, counted);
         }
