@@ -38,13 +38,13 @@ struct transact_request {
 
 struct producer_txns {
     /* Replicated: */
-    struct list open; /* oldest first */
-    uint32_t open_count;
+    struct list open;     /* oldest first */
     uint64_t hidden_from; /* the lowest offset in them; 0: none */
     uint64_t first_index; /* of the stream's first transactional batch ever; 0: none */
+    uint32_t open_count;
     /* On the leader: */
-    struct list requests; /* oldest first */
     uint32_t request_count;
+    struct list requests;   /* oldest first */
     struct hash64 *current; /* the oldest request of each producer; NULL: there has been none */
 };
 

@@ -21,10 +21,10 @@ struct ship_state {
     bool is_urgent;      /* `store.max_lag` depends on this upload */
     bool is_awaited;     /* another stream keeps messages until this one's changes are uploaded */
     bool has_new_groups; /* since the last head, the catalogue's groups have changed */
+    bool lacks_outputs;  /* they were too many for the last head */
     uint64_t head_index; /* the last entry in the head that this node uploaded; 0: none */
     char *head;          /* the name of that head; NULL: none */
     uint64_t head_term;  /* in which it was uploaded */
-    bool lacks_outputs;  /* they were too many for that head */
     uint64_t recent_end; /* with its recent changes, the store has the records below it */
     uint64_t after_ms;   /* its records or key could not be read: other streams go first */
     uint64_t unreadable; /* a removed record that could not be read for its upload; 0: none */
