@@ -79,7 +79,7 @@ class Wire:
         assert not hasattr(answer, "reply_code"), answer
         return answer
 
-    def declare(self, queue: str, bodies: Iterable[object] = (), **arguments: Any) -> None:
+    def declare(self, queue: str, bodies: Iterable[object] = (), /, **arguments: Any) -> None:
         """Fill a queue, which is also bound to amq.direct by its name."""
         self.call(spec.Queue.Declare(queue=queue, durable=True, arguments=arguments))
         self.send(*(message(queue, body) for body in bodies))
