@@ -1,8 +1,8 @@
 /* backlog: decides how much of the journal must be sealed (seal.h), and whether sealing is behind.
  *
- * The journal's goal is options.seal_above, but at most a tenth of the disk. The oldest files beyond
- * the goal are due, except the newest two. During a burst (burst.h), the journal may grow to eight
- * times options.seal_above, within the same tenth of the disk.
+ * The journal's goal is options.seal_above, but at most a tenth of the disk. The oldest files
+ * beyond the goal are due, except the newest two. During a burst (burst.h), the journal may grow to
+ * eight times options.seal_above, within the same tenth of the disk.
  *
  * The oldest files are also due while the extents of all streams take too much memory. So are the
  * files for which an erasure or a full disk waits. */
