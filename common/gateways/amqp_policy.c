@@ -149,6 +149,49 @@ void amqp_policy_set(struct buf *gateway, const struct amqp_policy *self)
     buf_set(gateway, buf_span(&all));
 }
 
+bool amqp_policy_next(struct span *gateway, struct buf *room, struct amqp_policy *ret_policy)
+{
+    enum { NAME, PATTERN, APPLY_TO, PRIORITY, WORDS };
+    for (struct span label, line; label_next(gateway, &label, &line);) {
+        size_t ends[WORDS];
+        size_t count = 0;
+        buf_reset(room);
+        while (count < WORDS && span_is(label, "amqp.policy") &&
+               amqp_text_take_word(&line, room) == NULL) {
+            ends[count++] = room->size;
+        }
+        if (count < WORDS) {
+            continue;
+        }
+        int64_t priority = strtoll(buf_text(room) + ends[APPLY_TO], NULL, 10);
+        (void) amqp_text_read_table(line, room); /* what comes before a fault counts */
+        *ret_policy = (struct amqp_policy){
+            .name = span_make(room->data, ends[NAME]),
+            .pattern = span_after(span_make(room->data, ends[PATTERN]), ends[NAME]),
+            .apply_to = span_after(span_make(room->data, ends[APPLY_TO]), ends[PATTERN]),
+            .priority = priority,
+            .definition = span_after(buf_span(room), ends[PRIORITY])};
+        return true;
+    }
+    return false;
+}
+
+void amqp_policy_remove(struct buf *gateway, struct span name)
+{
+    LOCAL_BUF(kept);
+    LOCAL_BUF(room);
+    for (struct span rest = buf_span(gateway); rest.size != 0;) {
+        const struct span line = str_take(&rest, '\n');
+        struct span unread = line;
+        struct amqp_policy policy;
+        if (!amqp_policy_next(&unread, &room, &policy) || !span_equal(policy.name, name)) {
+            buf_append_text(&kept, kept.size != 0 ? "\n" : "");
+            buf_append(&kept, line);
+        }
+    }
+    buf_set(gateway, buf_span(&kept));
+}
+
 static bool applies(struct span apply_to, const struct amqp_declared *object)
 {
     return text_is_among(apply_to, object->is_exchange            ? "all exchanges"
@@ -156,40 +199,39 @@ static bool applies(struct span apply_to, const struct amqp_declared *object)
                                                                   : "all queues classic_queues");
 }
 
+struct amqp_policy amqp_policy_of(struct span gateway, const struct amqp_declared *object,
+                                  struct buf *room)
+{
+    struct span best = span_of(""); /* the text whose first policy is the best one */
+    int64_t best_priority = INT64_MIN;
+    struct amqp_policy policy;
+    for (struct span from = gateway; amqp_policy_next(&gateway, room, &policy); from = gateway) {
+        if (policy.priority > best_priority && applies(policy.apply_to, object) &&
+            matches(policy.pattern, object->name)) {
+            best = from;
+            best_priority = policy.priority;
+        }
+    }
+    return amqp_policy_next(&best, room, &policy) ? policy : (struct amqp_policy){0};
+}
+
 struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
                              struct buf *room)
 {
-    struct span best = span_of("");
-    long long best_priority = INT64_MIN;
-    for (struct span label, line; label_next(&gateway, &label, &line);) {
-        LOCAL_BUF(name);
-        LOCAL_BUF(pattern);
-        LOCAL_BUF(apply_to);
-        LOCAL_BUF(number);
-        if (!span_is(label, "amqp.policy") || amqp_text_take_word(&line, &name) != NULL ||
-            amqp_text_take_word(&line, &pattern) != NULL ||
-            amqp_text_take_word(&line, &apply_to) != NULL ||
-            amqp_text_take_word(&line, &number) != NULL) {
-            continue;
-        }
-        long long priority = strtoll(buf_text(&number), NULL, 10);
-        if (priority > best_priority && applies(buf_span(&apply_to), object) &&
-            matches(buf_span(&pattern), object->name)) {
-            best = line;
-            best_priority = priority;
-        }
-    }
-    buf_reset(room);
-    (void) amqp_text_read_table(best, room); /* what comes before a fault counts */
-    return buf_span(room);
+    return amqp_policy_of(gateway, object, room).definition;
 }
 
 /* --- the default type --- */
 
+bool amqp_default_type_is_quorum(struct span gateway)
+{
+    return span_is(label_of(gateway, DEFAULT_TYPE), "quorum");
+}
+
 void amqp_default_type_set(struct buf *gateway, bool is_quorum)
 {
     const struct span quorum = span_of("quorum");
-    if (is_quorum != span_equal(label_of(buf_span(gateway), DEFAULT_TYPE), quorum)) {
+    if (is_quorum != amqp_default_type_is_quorum(buf_span(gateway))) {
         label_replace(gateway, span_of(DEFAULT_TYPE), is_quorum ? &quorum : NULL);
         gateway->size -= gateway->size != 0; /* the last line has no newline */
     }
@@ -197,9 +239,8 @@ void amqp_default_type_set(struct buf *gateway, bool is_quorum)
 
 void amqp_default_type_apply(struct span gateway, struct amqp_declared *queue, struct buf *room)
 {
-    if (!span_is(label_of(gateway, DEFAULT_TYPE), "quorum") || !queue->is_durable ||
-        queue->is_auto_delete || queue->owner.size != 0 ||
-        amqp_declared_argument(queue, "x-queue-type").type != 0) {
+    if (!amqp_default_type_is_quorum(gateway) || !queue->is_durable || queue->is_auto_delete ||
+        queue->owner.size != 0 || amqp_declared_argument(queue, "x-queue-type").type != 0) {
         return;
     }
     buf_set(room, queue->arguments);

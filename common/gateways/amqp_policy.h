@@ -19,13 +19,20 @@ struct amqp_policy {
 bool amqp_policy_check(const struct amqp_policy *self, struct buf *problem);
 /* Add a checked policy to that text, or replace the one of its name. */
 void amqp_policy_set(struct buf *gateway, const struct amqp_policy *self);
-/* Returns the definition of the matching policy with the highest priority, for `object->policy`;
- * empty if there is none. It is in `room`, whose content is replaced. */
+void amqp_policy_remove(struct buf *gateway, struct span name);
+/* Read the next policy of that text. The result borrows from `room`, whose content is replaced. */
+bool amqp_policy_next(struct span *gateway, struct buf *room, struct amqp_policy *ret_policy);
+/* Find the matching policy with the highest priority; its name is empty if there is none. The
+ * result borrows from `room`, whose content is replaced. */
+struct amqp_policy amqp_policy_of(struct span gateway, const struct amqp_declared *object,
+                                  struct buf *room);
+/* The same, but returns only the definition, for `object->policy`. */
 struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
                              struct buf *room);
 
 /* The vhost's default type of queues is another line of that text: `amqp.queue_type=quorum`. */
 void amqp_default_type_set(struct buf *gateway, bool is_quorum);
+bool amqp_default_type_is_quorum(struct span gateway);
 /* Give a queue without x-queue-type the default type, if its flags allow that. Its new arguments
  * are then in `room`, whose content is replaced. */
 void amqp_default_type_apply(struct span gateway, struct amqp_declared *queue, struct buf *room);

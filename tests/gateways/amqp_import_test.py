@@ -212,7 +212,8 @@ def test_a_vhosts_default_type_holds_for_queues_that_can_have_it(node: Node) -> 
     with pika.BlockingConnection(pika.URLParameters(node.amqp_url(vhost="typed"))) as connection:
         channel = connection.channel()
         channel.queue_declare("a", durable=True)
-        assert actions(node, default("quorum")) == {"default_queue_type": "created"}
+        assert actions(node, default("quorum")) == dict.fromkeys(
+            ["typed", "default_queue_type"], "created")
         for name in "abb":
             channel.queue_declare(name, durable=True)
         channel.queue_declare("c", durable=True, auto_delete=True)

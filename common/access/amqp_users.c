@@ -1,7 +1,8 @@
-/* users: plans the import of users and their permissions (import.h). Must never let a user reach a
- * queue that it could not reach in RabbitMQ, and never change a user that exists. */
-#include "adminctl/amqp/import.h"
+/* amqp_users: see the header. Must never let a user reach a queue that it could not reach in
+ * RabbitMQ. An import must never change a user that exists. */
+#include "common/access/amqp_users.h"
 
+#include "common/access/amqp_permission.h"
 #include "common/access/password.h"
 #include "common/access/principal.h"
 #include "common/access/rules.h"
@@ -11,11 +12,9 @@
 #include "common/base/text.h"
 #include "common/gateways/amqp_declared.h"
 #include "common/gateways/amqp_names.h"
+#include "common/wire/message.h"
 #include "common/wire/mode.h"
-
-#include "adminctl/amqp/permission.h"
-#include "adminctl/base/access.h"
-#include "adminctl/base/request.h"
+#include "common/wire/scan.h"
 
 enum { CONFIGURE, WRITE, READ, PERMISSIONS };
 static const char *const FIELDS[PERMISSIONS] = {"configure", "write", "read"};
@@ -199,10 +198,6 @@ static const char *take_password(const json_t *item, struct password_room *room,
                    ? NULL
                    : "its password_hash is not made with SHA-256 or SHA-512";
     }
-    if (plain.size == 0) {
-        ctl_note("user '%s' has no password: give it a login with `adminctl user bind`",
-                 request->user);
-    }
     return plain.size != 0 ? password_make(plain, room, request->bindings[0]) : NULL;
 }
 
@@ -221,14 +216,14 @@ static bool is_as_wanted(const struct users *users, const Railgun__User *user,
 }
 
 /* Decide as the server will, and change `users` so. Returns NULL, or a reason for people. */
-static const char *plan_request(struct import *self, struct users *users, const char *vhost,
+static const char *plan_request(struct definitions *file, struct users *users, const char *vhost,
                                 const Railgun__Access *request)
 {
     LOCAL_SECRET(bytes);
     const char *problem = NULL;
     const Railgun__User *user = users_find(users, span_of(request->user));
-    import_note(self, (struct part){"user", request->user, vhost},
-                user != NULL ? IMPORT_KEEP : IMPORT_CREATE);
+    definitions_note(file, (struct part){"user", request->user, vhost},
+                     user != NULL ? IMPORT_KEEP : IMPORT_CREATE);
     if (user != NULL) {
         return is_as_wanted(users, user, request) ? NULL
                                                   : "it exists here, with other rights or logins";
@@ -240,11 +235,11 @@ static const char *plan_request(struct import *self, struct users *users, const 
     }
     buf_reset(&bytes);
     scan_pack(&bytes, &request->base);
-    import_add(self, NULL, buf_span(&bytes));
+    file->events->add(file->ud, NULL, buf_span(&bytes));
     return NULL;
 }
 
-static void plan_user(struct import *self, struct users *users, const json_t *item,
+static void plan_user(struct definitions *file, struct users *users, const json_t *item,
                       const struct grant *grant)
 {
     LOCAL_BUF(login);
@@ -262,7 +257,7 @@ static void plan_user(struct import *self, struct users *users, const json_t *it
         MESSAGE(access),
         WITH(op, RAILGUN__ACCESS__OP__ADD_USER),
         .user = borrowed(buf_text(&name)),
-        .namespace_ = borrowed(definitions_namespace(&self->file, grant->vhost, &namespace_)),
+        .namespace_ = borrowed(definitions_namespace(file, grant->vhost, &namespace_)),
         .rules = rules,
         .bindings = &(Railgun__UserBinding *){&binding},
         WITH(earlier_rules, false), /* so it may have no rights at all */
@@ -272,37 +267,26 @@ static void plan_user(struct import *self, struct users *users, const json_t *it
         rules[request.n_rules++] = borrowed((const char *) str_take(&rest, '\0').data);
     }
     problem = problem != NULL ? problem : take_password(item, &room, &request);
-    problem = problem != NULL ? problem : plan_request(self, users, grant->vhost, &request);
+    problem = problem != NULL ? problem : plan_request(file, users, grant->vhost, &request);
+    if (request.n_bindings == 0) {
+        definitions_remark(
+            file,
+            STR_FORMAT(400, "user '%s' has no password: give it a login with `adminctl user bind`",
+                       request.user));
+    }
     if (problem != NULL) {
-        definitions_refuse(&self->file, (struct part){"user", grant->user, NULL}, "user '%s': %s",
+        definitions_refuse(file, (struct part){"user", grant->user, NULL}, "user '%s': %s",
                            grant->user, problem);
     }
     if (json_object_size(json_object_get(item, "limits")) != 0) {
-        definitions_refuse(&self->file, (struct part){"limits", grant->user, NULL},
+        definitions_refuse(file, (struct part){"limits", grant->user, NULL},
                            "user '%s': a limit for one user" AMQP_UNSUPPORTED, grant->user);
     }
     explicit_bzero(&room, sizeof(room));
 }
 
-static int fetch_users(struct ctl *ctl, struct users *users)
+int import_plan_users(struct definitions *file, int (*fetch)(void *ud, struct users *users))
 {
-    LOCAL_MESSAGE(Railgun__AccessOk, known);
-    const Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS)};
-    int result = access_connect_root(ctl, NULL);
-    result = result == 0 ? access_fetch(ctl, &request, "list the users", &known) : result;
-    for (size_t i = 0; result == 0 && i < known->n_users; i++) {
-        LOCAL_BUF(change);
-        Railgun__User user = *known->users[i];
-        user.n_tokens = 0; /* they are not valid without their hashes */
-        scan_pack_field(&change, USER_CHANGE__USER, &user.base);
-        result = ask_explain(ctl, users_apply(users, buf_span(&change)), NULL, "read the users");
-    }
-    return result;
-}
-
-int import_plan_users(struct import *self, struct ctl *ctl)
-{
-    struct definitions *file = &self->file;
     struct hash *grants = hash_new();
     struct users *users = users_new();
     collect_grants(file, "/", grants); /* first, because a client's `/` is its user's namespace */
@@ -312,19 +296,20 @@ int import_plan_users(struct import *self, struct ctl *ctl)
             collect_grants(file, json_object_iter_key(at), grants);
         }
     }
-    int result = hash_count(grants) != 0 ? fetch_users(ctl, users) : 0;
+    int result = hash_count(grants) != 0 ? fetch(file->ud, users) : 0;
     ITEM_EACH (item, result == 0 ? file->root : NULL, "users") {
         const struct part part = {"user", item_text(item, "name"), NULL};
         struct grant *grant = hash_get(grants, span_of(part.name));
         if (grant != NULL && grant->item == NULL) {
             definitions_refuse(file, part, "user '%s' comes twice", part.name);
         } else if (grant != NULL) {
-            plan_user(self, users, item, grant);
+            plan_user(file, users, item, grant);
             grant->item = NULL;
         } else if (!definitions_skip(file, part)) {
-            ctl_note("user '%s' is left out: %s", STR_ESCAPE(300, span_of(part.name)),
-                     is_left_out(file, part.name) ? "local programs need no login"
-                                                  : "it has no vhost");
+            const char *why =
+                is_left_out(file, part.name) ? "local programs need no login" : "it has no vhost";
+            definitions_remark(file, STR_FORMAT(400, "user '%s' is left out: %s",
+                                                STR_ESCAPE(300, span_of(part.name)), why));
         }
     }
     HASH_EACH (struct grant, grant, grants) {

@@ -1,20 +1,14 @@
-/* definitions: see the header. Owns the JSON. Must never print a password or its hash. */
-#include "adminctl/amqp/definitions.h"
+/* amqp_definitions: see the header. Owns the JSON. Must never show a password or its hash. */
+#include "common/gateways/amqp_definitions.h"
 
 #include <stdarg.h>
+#include <stdio.h>
 
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/gateways/amqp_codec.h"
 #include "common/gateways/amqp_names.h"
-#include "common/show/words.h"
-
-#include "adminctl/base/ctl.h"
-#include "adminctl/base/node_conf.h"
-
-enum { FILE_BYTES_MAX = 256 << 20 };
 
 /* --- items --- */
 
@@ -95,6 +89,7 @@ static const struct section {
     {"exchanges", "name type", "vhost durable auto_delete internal arguments"},
     {"bindings", "source destination destination_type routing_key", "vhost arguments"},
 };
+enum { SECTION_COUNT = sizeof(sections) / sizeof(sections[0]) };
 
 /* What the value must be, if it is not; else NULL. */
 static const char *field_problem(struct span name, json_t *value)
@@ -103,7 +98,7 @@ static const char *field_problem(struct span name, json_t *value)
     if (text_is_among(name, "durable auto_delete internal")) {
         return json_is_boolean(value) ? NULL : "true or false, without quotes";
     }
-    if (text_is_among(name, "arguments definition")) {
+    if (text_is_among(name, "arguments definition headers")) {
         uint8_t type = put_value(&table, value, 1);
         return type == 'F' || (type == 'A' && table.size == 0)
                    ? NULL
@@ -125,22 +120,21 @@ static const char *field_problem(struct span name, json_t *value)
     return json_is_string(value) ? NULL : "a text";
 }
 
-static int check_item(const struct definitions *self, const struct section *section, size_t index,
-                      const json_t *item)
+bool item_check(const json_t *item, const char *needed, const char *optional, struct buf *problem)
 {
-    struct span needed = span_of(section->needed);
-    for (struct span optional = span_of(section->optional); optional.size != 0;) {
+    struct span lists[] = {span_of(needed), span_of(optional)};
+    while (lists[0].size + lists[1].size != 0) {
         LOCAL_BUF(name);
-        bool is_needed = needed.size != 0;
-        buf_append(&name, str_take(is_needed ? &needed : &optional, ' '));
+        bool is_needed = lists[0].size != 0;
+        buf_append(&name, str_take(&lists[!is_needed], ' '));
         json_t *value = json_object_get(item, buf_text(&name));
-        const char *problem = field_problem(buf_span(&name), value);
-        if (problem != NULL && (is_needed || (value != NULL && !json_is_null(value)))) {
-            return ctl_refuse(ERR_USAGE, "%s: item %zu of \"%s\": \"%s\" must be %s", self->path,
-                              index + 1, section->name, buf_text(&name), problem);
+        const char *wanted = field_problem(buf_span(&name), value);
+        if (wanted != NULL && (is_needed || (value != NULL && !json_is_null(value)))) {
+            buf_printf(problem, "\"%s\" must be %s", buf_text(&name), wanted);
+            return false;
         }
     }
-    return 0;
+    return true;
 }
 
 static json_t *member(json_t *object, const char *name, json_t *(*make)(void) )
@@ -152,83 +146,89 @@ static json_t *member(json_t *object, const char *name, json_t *(*make)(void) )
     return json_object_get(object, name);
 }
 
-static int take_section(struct definitions *self, const struct section *section,
-                        const char *usual_vhost)
+static bool take_section(struct definitions *self, const struct section *section,
+                         const char *usual_vhost, struct buf *problem)
 {
     const json_t *list = json_object_get(self->root, section->name);
     if (list != NULL && !json_is_array(list) && !json_is_null(list)) {
-        return ctl_refuse(ERR_USAGE, "%s: \"%s\" must be a list", self->path, section->name);
+        buf_printf(problem, "%s: \"%s\" must be a list", self->title, section->name);
+        return false;
     }
-    int result = 0;
-    for (size_t i = 0; result == 0 && i < json_array_size(list); i++) {
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        LOCAL_BUF(reason);
         json_t *item = json_array_get(list, i);
         const char *vhost =
             item_text(item, strcmp(section->name, "vhosts") == 0 ? "name" : "vhost");
-        result = check_item(self, section, i, item);
-        if (result == 0 && strcmp(section->name, "users") != 0) {
+        if (!item_check(item, section->needed, section->optional, &reason)) {
+            buf_printf(problem, "%s: item %zu of \"%s\": %s", self->title, i + 1, section->name,
+                       buf_text(&reason));
+            return false;
+        }
+        if (strcmp(section->name, "users") != 0) {
             json_t *own =
                 member(self->by_vhost, vhost[0] != '\0' ? vhost : usual_vhost, json_object);
             int error = json_array_append(member(own, section->name, json_array), item);
             INVARIANT(error == 0); /* fails only without memory */
         }
     }
-    return result;
+    return true;
 }
 
-static int take_sections(struct definitions *self, const char *usual_vhost)
+static bool take_sections(struct definitions *self, const char *usual_vhost, struct buf *problem)
 {
     bool has_any = false;
     for (void *at = json_object_iter(self->root); at != NULL;
          at = json_object_iter_next(self->root, at)) {
         struct span name = span_of(json_object_iter_key(at));
         size_t i = 0;
-        while (i < OPTIONS_COUNT(sections) && !span_is(name, sections[i].name)) {
+        while (i < SECTION_COUNT && !span_is(name, sections[i].name)) {
             i++;
         }
-        int result = 0;
-        if (i < OPTIONS_COUNT(sections)) {
-            has_any = true;
-            result = take_section(self, &sections[i], usual_vhost);
-        } else if (json_is_object(json_array_get(json_object_iter_value(at), 0)) &&
-                   !span_is(name, "global_parameters")) {
-            result = ctl_refuse(ERR_USAGE, "%s: RabbitMQ has no list \"%s\"", self->path,
-                                STR_ESCAPE(100, name));
+        has_any |= i < SECTION_COUNT;
+        if (i < SECTION_COUNT && !take_section(self, &sections[i], usual_vhost, problem)) {
+            return false;
         }
-        if (result != 0) {
-            return result;
+        if (i == SECTION_COUNT && json_is_object(json_array_get(json_object_iter_value(at), 0)) &&
+            !span_is(name, "global_parameters")) {
+            buf_printf(problem, "%s: RabbitMQ has no list \"%s\"", self->title,
+                       STR_ESCAPE(100, name));
+            return false;
         }
     }
-    return has_any ? 0
-                   : ctl_refuse(ERR_USAGE,
-                                "%s has no queues, exchanges or users: export the file with "
-                                "`rabbitmqctl export_definitions`",
-                                self->path);
+    if (!has_any) {
+        buf_printf(problem,
+                   "%s has no queues, exchanges or users: export the file with `rabbitmqctl "
+                   "export_definitions`",
+                   self->title);
+    }
+    return has_any;
 }
 
-int definitions_load(struct definitions *self, bool has_namespace)
+bool definitions_parse(struct definitions *self, struct span text, struct buf *problem)
 {
-    LOCAL_SECRET(text);
     json_error_t fault;
-    int error = node_conf_load_text(self->path, self->path, FILE_BYTES_MAX, &text);
-    if (error != 0) {
-        return error;
-    }
-    self->root = json_loadb(buf_text(&text), text.size, JSON_REJECT_DUPLICATES, &fault);
+    self->root =
+        json_loadb(or_empty((const char *) text.data), text.size, JSON_REJECT_DUPLICATES, &fault);
     if (self->root == NULL) {
         const char *quote = strstr(fault.text, " near '"); /* it may be a password */
-        return ctl_refuse(
-            ERR_USAGE, "%s:%d:%d: invalid JSON: %.*s", self->path, fault.line, fault.column,
-            quote != NULL ? (int) (quote - fault.text) : (int) sizeof(fault.text), fault.text);
+        buf_printf(problem, "%s:%d:%d: invalid JSON: %.*s", self->title, fault.line, fault.column,
+                   quote != NULL ? (int) (quote - fault.text) : (int) sizeof(fault.text),
+                   fault.text);
     }
+    return self->root != NULL;
+}
+
+bool definitions_sort(struct definitions *self, const char *vhost, struct buf *problem)
+{
     const char *origin = item_text(self->root, "original_vhost_name");
-    const char *vhost = origin[0] != '\0' && !has_namespace ? origin : "/";
+    vhost = vhost != NULL ? vhost : origin[0] != '\0' ? origin : "/";
     self->by_vhost = json_object();
     if (origin[0] != '\0') { /* the file itself has the vhost's settings */
-        error = json_array_append(
+        int error = json_array_append(
             member(member(self->by_vhost, vhost, json_object), "vhosts", json_array), self->root);
         INVARIANT(error == 0); /* fails only without memory */
     }
-    return take_sections(self, vhost);
+    return take_sections(self, vhost, problem);
 }
 
 void definitions_release(struct definitions *self)
@@ -248,38 +248,28 @@ const char *definitions_namespace(const struct definitions *self, const char *vh
     return buf_text(out);
 }
 
-/* --- refusals --- */
-
-/* Returns its size without the vhost. */
-static size_t put_part(struct buf *out, struct part part)
+bool definitions_take_vhost(struct definitions *self, const char *vhost)
 {
-    buf_printf(out, "%s:%s", part.kind, part.name);
-    size_t size = out->size;
-    if (part.vhost != NULL) {
-        buf_printf(out, "@%s", part.vhost);
+    const struct part part = {"vhost", vhost, NULL};
+    if (strcmp(vhost, self->home) == 0 && json_object_get(self->by_vhost, "/") != NULL &&
+        !definitions_skip(self, (struct part){"vhost", "/", NULL})) {
+        definitions_refuse(self, part,
+                           "a vhost would share its namespace with /: choose another one for / "
+                           "with --namespace");
+        return false;
     }
-    return size;
+    return !definitions_skip(self, part);
 }
 
-bool definitions_skip(struct definitions *self, struct part part)
+/* --- events --- */
+
+bool definitions_skip(const struct definitions *self, struct part part)
 {
-    LOCAL_BUF(whole);
-    size_t size = put_part(&whole, part);
-    bool is_skipped = false;
-    for (size_t i = 0; i < self->skips->count; i++) {
-        const char *given = self->skips->values[i];
-        if (span_is(buf_span(&whole), given) || span_is(span_make(whole.data, size), given)) {
-            is_skipped = self->is_skip_used[i] = true;
-        }
-    }
-    return is_skipped;
+    return self->events->skips != NULL && self->events->skips(self->ud, part);
 }
 
 void definitions_refuse(struct definitions *self, struct part part, const char *format, ...)
 {
-    LOCAL_BUF(name);
-    LOCAL_BUF(line);
-    LOCAL_BUF(shown);
     va_list arguments;
     char reason[2048];
     if (definitions_skip(self, part)) {
@@ -288,12 +278,20 @@ void definitions_refuse(struct definitions *self, struct part part, const char *
     va_start(arguments, format);
     (void) vsnprintf(reason, sizeof(reason), format, arguments); /* it may be cut */
     va_end(arguments);
-    (void) put_part(&name, part); /* with the vhost */
-    buf_printf(&line, "%s. To go on without it: --skip '", reason);
-    for (size_t i = 0; i < name.size; i++) {
-        buf_append(&line, name.data[i] == '\'' ? span_of("'\\''") : span_make(name.data + i, 1));
-    }
-    words_escape(&shown, buf_span(&line), "");
-    ctl_note("%s: %s'", self->path, buf_text(&shown));
+    self->events->refuse(self->ud, part, reason);
     self->refusals++;
+}
+
+void definitions_note(const struct definitions *self, struct part part, enum import_action action)
+{
+    if (self->events->note != NULL) {
+        self->events->note(self->ud, part, action);
+    }
+}
+
+void definitions_remark(const struct definitions *self, const char *text)
+{
+    if (self->events->remark != NULL) {
+        self->events->remark(self->ud, text);
+    }
 }

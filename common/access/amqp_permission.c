@@ -1,6 +1,6 @@
-/* permission: see the header. Must never allow a name that the expression does not match. A lone
- * dot is taken for a dot, as its author most likely meant it. */
-#include "adminctl/amqp/permission.h"
+/* amqp_permission: see the header. Must never allow a name that the expression does not match. A
+ * lone dot is taken for a dot, as its author most likely meant it. */
+#include "common/access/amqp_permission.h"
 
 #include <ctype.h>
 

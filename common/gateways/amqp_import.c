@@ -1,8 +1,7 @@
-/* vhost: plans the import of one vhost's queues, exchanges, bindings and policies (import.h). Must
- * keep the bindings that clients have made, also while it runs. */
-#include "adminctl/amqp/import.h"
+/* amqp_import: see the header. Must keep the bindings that clients have made, also while it
+ * runs. */
+#include "common/gateways/amqp_import.h"
 
-#include "common/base/err.h"
 #include "common/base/label.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
@@ -13,12 +12,11 @@
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_policy.h"
 #include "common/gateways/amqp_queue.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "common/wire/settings.h"
-
-#include "adminctl/base/namespaces.h"
-#include "adminctl/base/request.h"
-#include "adminctl/spec/stored.h"
 
 enum { BATCH_THINGS_MAX = 4000, BATCH_BYTES_MAX = 2 << 20 };
 
@@ -35,13 +33,13 @@ struct thing {
     uint64_t version; /* 0: it is not stored */
 };
 
-struct vhost {
-    struct import *import;
+struct import_vhost {
     struct definitions *file;
-    struct ctl *ctl;
+    struct import_store store;
+    const char *removed_policy;
+    bool has_begun;
     const char *name;
     const json_t *items;
-    uint64_t revision;       /* from before anything was read */
     struct hash *by_name[2]; /* queues and exchanges, by their native names */
     struct list things;
     struct buf policies; /* the relay's `gateway` */
@@ -50,14 +48,14 @@ struct vhost {
     bool batch_has_relay;
 };
 
-static struct part part_of(const struct vhost *self, bool is_exchange, const char *name)
+static struct part part_of(const struct import_vhost *self, bool is_exchange, const char *name)
 {
     return (struct part){is_exchange ? "exchange" : "queue", name, self->name};
 }
 
 /* --- collecting --- */
 
-static struct thing *thing_of(struct vhost *self, bool is_exchange, struct span native)
+static struct thing *thing_of(struct import_vhost *self, bool is_exchange, struct span native)
 {
     struct thing *thing = hash_get(self->by_name[is_exchange], native);
     if (thing == NULL) {
@@ -71,7 +69,7 @@ static struct thing *thing_of(struct vhost *self, bool is_exchange, struct span 
     return thing;
 }
 
-static struct thing *thing_named(struct vhost *self, bool is_exchange, const char *name)
+static struct thing *thing_named(struct import_vhost *self, bool is_exchange, const char *name)
 {
     LOCAL_BUF(native);
     amqp_name_encode(&native, span_of(name));
@@ -80,7 +78,7 @@ static struct thing *thing_named(struct vhost *self, bool is_exchange, const cha
     return thing;
 }
 
-static void collect_declared(struct vhost *self, bool is_exchange)
+static void collect_declared(struct import_vhost *self, bool is_exchange)
 {
     ITEM_EACH (item, self->items, is_exchange ? "exchanges" : "queues") {
         const char *name = item_text(item, "name");
@@ -96,8 +94,8 @@ static void collect_declared(struct vhost *self, bool is_exchange)
     }
 }
 
-static struct amqp_declared declared_in_file(const struct vhost *self, const struct thing *thing,
-                                             struct buf *room)
+static struct amqp_declared declared_in_file(const struct import_vhost *self,
+                                             const struct thing *thing, struct buf *room)
 {
     struct span type = span_of(item_text(thing->item, "type"));
     bool has_type =
@@ -118,7 +116,7 @@ static struct amqp_declared declared_in_file(const struct vhost *self, const str
     };
 }
 
-static void collect_binding(struct vhost *self, const json_t *item)
+static void collect_binding(struct import_vhost *self, const json_t *item)
 {
     LOCAL_BUF(arguments);
     LOCAL_BUF(room);
@@ -144,35 +142,22 @@ static void collect_binding(struct vhost *self, const json_t *item)
     buf_append_byte(&destination->lines, '\n');
 }
 
-static int collect_stream(void *ud, const Railgun__ListItem *item)
+static int collect_stored(struct import_vhost *self, bool is_exchange)
 {
-    (void) thing_of(ud, false, span_of(item->name)); /* it is in the list now */
-    return 0;
-}
-
-static int collect_exchange(void *ud, const Railgun__ListItem *item)
-{
-    if (or_empty(item->name)[0] != '\0') {
-        (void) thing_of(ud, true, span_of(item->name)); /* likewise */
+    LOCAL_BUF(names);
+    if (is_exchange) {
+        buf_append_text(&names, "amq.direct\namq.fanout\namq.topic\namq.headers\namq.match\n");
     }
-    return 0;
-}
-
-static int collect_stored(struct vhost *self)
-{
-    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
-    for (struct span rest = span_of("amq.direct amq.fanout amq.topic amq.headers amq.match");
-         rest.size != 0;) {
-        (void) thing_of(self, true, str_take(&rest, ' ')); /* likewise */
+    int result = self->store.list(
+        self->store.ud, is_exchange ? RAILGUN__KIND__KIND_EXCHANGE : RAILGUN__KIND__KIND_STREAM,
+        &names);
+    for (struct span rest = buf_span(&names); rest.size != 0;) {
+        (void) thing_of(self, is_exchange, str_take(&rest, '\n')); /* it is in the list now */
     }
-    int result = namespaces_walk(self->ctl, &request, "list the queues", collect_stream, self);
-    request.kind = RAILGUN__KIND__KIND_EXCHANGE;
-    return result != 0
-               ? result
-               : namespaces_walk(self->ctl, &request, "list the exchanges", collect_exchange, self);
+    return result;
 }
 
-static void refuse_parameters(struct vhost *self)
+static void refuse_parameters(struct import_vhost *self)
 {
     ITEM_EACH (item, self->items, "parameters") {
         const struct part part = {"parameter", item_text(item, "name"), self->name};
@@ -183,7 +168,7 @@ static void refuse_parameters(struct vhost *self)
 
 /* --- requests --- */
 
-static void batch_need_relay(struct vhost *self)
+static void batch_need_relay(struct import_vhost *self)
 {
     if (!self->batch_has_relay) {
         amqp_relay_put_ensures(&self->batch);
@@ -192,23 +177,23 @@ static void batch_need_relay(struct vhost *self)
 }
 
 /* `ensure.version` is 0 to create an object, or to change only its routes. */
-static void batch_add(struct vhost *self, bool is_stored, struct ensure_view ensure)
+static void batch_add(struct import_vhost *self, bool is_stored, struct ensure_view ensure)
 {
-    ensure.unchanged_since = is_stored ? self->revision : 0;
+    ensure.unchanged_since = is_stored ? self->store.revision : 0;
     VIEW_WRITE(&self->batch, ensure_all, .ensures_view = &ensure);
 }
 
-static void batch_end(struct vhost *self)
+static void batch_end(struct import_vhost *self)
 {
     if (self->batch.size != 0) {
-        import_add(self->import, self->name, buf_span(&self->batch));
+        self->file->events->add(self->file->ud, self->name, buf_span(&self->batch));
     }
     buf_reset(&self->batch);
     self->batch_things = 0;
     self->batch_has_relay = false;
 }
 
-static void plan_policy(struct vhost *self, const json_t *item)
+static void plan_policy(struct import_vhost *self, const json_t *item)
 {
     LOCAL_BUF(definition);
     LOCAL_BUF(text);
@@ -232,14 +217,14 @@ static void plan_policy(struct vhost *self, const json_t *item)
     bool is_added = span_begins_with(buf_span(&text), buf_span(&self->policies)) &&
                     text.size > self->policies.size &&
                     (self->policies.size == 0 || text.data[self->policies.size] == '\n');
-    import_note(self->import, part,
-                is_added                                                 ? IMPORT_CREATE
-                : span_equal(buf_span(&text), buf_span(&self->policies)) ? IMPORT_KEEP
-                                                                         : IMPORT_UPDATE);
+    definitions_note(self->file, part,
+                     is_added                                                 ? IMPORT_CREATE
+                     : span_equal(buf_span(&text), buf_span(&self->policies)) ? IMPORT_KEEP
+                                                                              : IMPORT_UPDATE);
     buf_set(&self->policies, buf_span(&text));
 }
 
-static void plan_default_type(struct vhost *self, const json_t *item)
+static void plan_default_type(struct import_vhost *self, const json_t *item)
 {
     LOCAL_BUF(text);
     const struct part part = {"parameter", "default_queue_type", self->name};
@@ -258,21 +243,31 @@ static void plan_default_type(struct vhost *self, const json_t *item)
     amqp_default_type_set(&text, is_quorum);
     if (!span_equal(buf_span(&text), buf_span(&self->policies)) &&
         !definitions_skip(self->file, part)) {
-        import_note(self->import, part, is_quorum ? IMPORT_CREATE : IMPORT_UPDATE);
+        definitions_note(self->file, part, is_quorum ? IMPORT_CREATE : IMPORT_UPDATE);
         buf_set(&self->policies, buf_span(&text));
     }
 }
 
-static int plan_policies(struct vhost *self)
+static int plan_policies(struct import_vhost *self)
 {
-    LOCAL_MESSAGE(Railgun__DescribeOk, relay);
-    int result = stored_find(self->ctl, AMQP_RELAY_STREAM, NULL, &relay);
+    LOCAL_BUF(relay);
+    uint64_t version = 0;
+    int result = self->store.find(self->store.ud, RAILGUN__KIND__KIND_STREAM, AMQP_RELAY_STREAM,
+                                  &relay, &version);
     if (result != 0) {
         return result;
     }
     struct span stored =
-        span_or_empty(relay != NULL ? relay->stream->spec->gateway : AMQP_RELAY_MARK);
+        version != 0 ? stream_spec_view(buf_span(&relay)).gateway : span_of(AMQP_RELAY_MARK);
     buf_set(&self->policies, stored);
+    if (version == 0 && json_object_get(self->items, "vhosts") != NULL &&
+        strcmp(self->name, "/") != 0) { /* an empty namespace would not be listed as a vhost */
+        definitions_note(self->file, (struct part){"vhost", self->name, NULL}, IMPORT_CREATE);
+        batch_need_relay(self);
+    }
+    if (self->removed_policy != NULL) {
+        amqp_policy_remove(&self->policies, span_of(self->removed_policy));
+    }
     ITEM_EACH (item, self->items, "vhosts") {
         plan_default_type(self, item);
     }
@@ -281,18 +276,18 @@ static int plan_policies(struct vhost *self)
     }
     if (!span_equal(stored, buf_span(&self->policies))) {
         batch_need_relay(self);
-        batch_add(self, relay != NULL,
+        batch_add(self, version != 0,
                   (struct ensure_view){
                       .kind = RAILGUN__KIND__KIND_STREAM,
                       .name = span_of(AMQP_RELAY_STREAM),
-                      .version = (relay != NULL ? relay->stream->version : 1) + 1,
+                      .version = (version != 0 ? version : 1) + 1,
                       WITH_MESSAGE(stream, stream_spec, .gateway = buf_span(&self->policies))});
     }
     return 0;
 }
 
 /* These two get the new `bindings` as a specification; it is empty if they stay. */
-static void put_exchange(struct vhost *self, const struct thing *thing,
+static void put_exchange(struct import_vhost *self, const struct thing *thing,
                          struct amqp_declared exchange, struct buf *spec)
 {
     LOCAL_BUF(own);
@@ -319,12 +314,13 @@ static void put_exchange(struct vhost *self, const struct thing *thing,
 }
 
 /* `queue` is NULL for a stream that is only bound. */
-static int put_queue(struct vhost *self, struct thing *thing, const struct amqp_declared *queue,
-                     struct buf *spec)
+static int put_queue(struct import_vhost *self, struct thing *thing,
+                     const struct amqp_declared *queue, struct buf *spec)
 {
     LOCAL_BUF(own);
     LOCAL_BUF(of_group);
-    LOCAL_MESSAGE(Railgun__DescribeOk, group);
+    LOCAL_BUF(stored_group);
+    uint64_t group_version = 0;
     bool is_stored = thing->version != 0;
     struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_STREAM,
                                  .name = buf_span(&thing->native),
@@ -339,8 +335,10 @@ static int put_queue(struct vhost *self, struct thing *thing, const struct amqp_
         }
         return 0;
     }
-    int result =
-        is_stored ? stored_find(self->ctl, buf_text(&thing->native), AMQP_GROUP, &group) : 0;
+    int result = is_stored
+                     ? self->store.find(self->store.ud, RAILGUN__KIND__KIND_GROUP,
+                                        buf_text(&thing->native), &stored_group, &group_version)
+                     : 0;
     if (amqp_queue_needs_relay(queue)) {
         batch_need_relay(self);
     }
@@ -354,38 +352,15 @@ static int put_queue(struct vhost *self, struct thing *thing, const struct amqp_
               (struct ensure_view){.kind = RAILGUN__KIND__KIND_GROUP,
                                    .name = ensure.name,
                                    .group = span_of(AMQP_GROUP),
-                                   .version = group != NULL ? group->group->version + 1 : 0,
+                                   .version = group_version != 0 ? group_version + 1 : 0,
                                    .group_spec = buf_span(&of_group)});
     return result;
 }
 
 /* --- one thing --- */
 
-static int read_stored(struct vhost *self, struct thing *thing)
-{
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    if (!thing->is_exchange) {
-        int result = stored_find(self->ctl, buf_text(&thing->native), NULL, &answer);
-        if (answer != NULL) {
-            thing->version = answer->stream->version;
-            scan_pack(&thing->spec, &answer->stream->spec->base);
-        }
-        return result;
-    }
-    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
-                                 .name = borrowed(buf_text(&thing->native))};
-    int error = ASK_QUIETLY(self->ctl, &request, &answer, &refusal);
-    if (error == 0 && answer->exchange != NULL && answer->exchange->spec != NULL) {
-        thing->version = answer->exchange->version;
-        scan_pack(&thing->spec, &answer->exchange->spec->base);
-    }
-    return error == ERR_NOT_FOUND ? 0
-                                  : ask_explain(self->ctl, error, refusal, "describe an exchange");
-}
-
 /* Find what it is to be, without its policy. Returns false if it is nothing of AMQP's. */
-static bool settle(const struct vhost *self, struct thing *thing, struct buf *room,
+static bool settle(const struct import_vhost *self, struct thing *thing, struct buf *room,
                    struct amqp_declared *ret_declared, struct buf *problem)
 {
     LOCAL_BUF(arguments);
@@ -399,9 +374,11 @@ static bool settle(const struct vhost *self, struct thing *thing, struct buf *ro
                                      "the management API exports internal exchanges");
         } else if (is_missing) {
             buf_reset(&thing->lines);
-            ctl_note("the bindings of queue '%s' are left out: it is not in the file, so it was "
-                     "probably exclusive",
-                     thing->name);
+            definitions_remark(self->file,
+                               STR_FORMAT(400,
+                                          "the bindings of queue '%s' are left out: it is not in "
+                                          "the file, so it was probably exclusive",
+                                          thing->name));
         }
         return exists;
     }
@@ -434,7 +411,7 @@ static void put_bindings(const struct thing *thing, struct buf *spec, struct buf
     }
 }
 
-static int plan_thing(struct vhost *self, struct thing *thing)
+static int plan_thing(struct import_vhost *self, struct thing *thing)
 {
     LOCAL_BUF(room);
     LOCAL_BUF(policy);
@@ -463,10 +440,10 @@ static int plan_thing(struct vhost *self, struct thing *thing)
     }
     if (spec.size != 0 || thing->item != NULL) {
         bool is_new = thing->item != NULL && thing->version == 0;
-        import_note(self->import, part,
-                    is_new           ? IMPORT_CREATE
-                    : spec.size != 0 ? IMPORT_UPDATE
-                                     : IMPORT_KEEP);
+        definitions_note(self->file, part,
+                         is_new           ? IMPORT_CREATE
+                         : spec.size != 0 ? IMPORT_UPDATE
+                                          : IMPORT_KEEP);
     }
     self->batch_things += spec.size != 0;
     if (self->batch_things == BATCH_THINGS_MAX || self->batch.size > BATCH_BYTES_MAX) {
@@ -475,45 +452,88 @@ static int plan_thing(struct vhost *self, struct thing *thing)
     return result;
 }
 
-int import_plan_vhost(struct import *self, struct ctl *inside, const char *name)
+static void thing_free(struct thing *thing)
 {
-    LOCAL_MESSAGE(Railgun__EnsureAllOk, now);
-    /* This is answered once the node has the revision. */
-    const Railgun__EnsureAll nothing = {MESSAGE(ensure_all), WITH(dry_run, false)};
-    int result = ASK(inside, &nothing, inside->what, &now);
-    if (result != 0) {
+    list_remove(&thing->link);
+    buf_release(&thing->native);
+    buf_release(&thing->lines);
+    buf_release(&thing->spec);
+    mem_free(thing);
+}
+
+static int plan_first_thing(struct import_vhost *self)
+{
+    struct thing *thing = LIST_PEEK(&self->things, struct thing, link);
+    int result = self->store.find(self->store.ud,
+                                  thing->is_exchange ? RAILGUN__KIND__KIND_EXCHANGE
+                                                     : RAILGUN__KIND__KIND_STREAM,
+                                  buf_text(&thing->native), &thing->spec, &thing->version);
+    result = result == 0 ? plan_thing(self, thing) : result;
+    thing_free(thing);
+    return result;
+}
+
+/* --- the vhost --- */
+
+/* Plan the policies, and collect all things that may change. */
+static int plan_beginning(struct import_vhost *self)
+{
+    refuse_parameters(self);
+    collect_declared(self, false); /* first, so that no exchange lacks its queues for a moment */
+    collect_declared(self, true);
+    ITEM_EACH (item, self->items, "bindings") {
+        collect_binding(self, item);
+    }
+    int result = plan_policies(self);
+    if (result != 0 || (self->removed_policy == NULL &&
+                        label_of(buf_span(&self->policies), "amqp.policy").size == 0)) {
         return result;
     }
-    struct vhost vhost = {self,
-                          &self->file,
-                          inside,
-                          name,
-                          json_object_get(self->file.by_vhost, name),
-                          now->revision,
-                          .by_name = {hash_new(), hash_new()}};
-    list_init(&vhost.things);
-    refuse_parameters(&vhost);
-    collect_declared(&vhost, false); /* first, so that no exchange lacks its queues for a moment */
-    collect_declared(&vhost, true);
-    ITEM_EACH (item, vhost.items, "bindings") {
-        collect_binding(&vhost, item);
+    result = collect_stored(self, false);
+    return result != 0 ? result : collect_stored(self, true);
+}
+
+struct import_vhost *import_vhost_new(struct definitions *file, const char *name,
+                                      struct import_store store, const char *removed_policy)
+{
+    struct import_vhost *self = MEM_NEW(struct import_vhost);
+    *self = (struct import_vhost){.file = file,
+                                  .store = store,
+                                  .removed_policy = removed_policy,
+                                  .name = name,
+                                  .items = json_object_get(file->by_vhost, name),
+                                  .by_name = {hash_new(), hash_new()}};
+    list_init(&self->things);
+    return self;
+}
+
+int import_vhost_step(struct import_vhost *self)
+{
+    int result = self->has_begun ? plan_first_thing(self) : plan_beginning(self);
+    self->has_begun = true;
+    if (import_vhost_is_planned(self)) {
+        batch_end(self);
     }
-    result = plan_policies(&vhost);
-    if (result == 0 && label_of(buf_span(&vhost.policies), "amqp.policy").size != 0) {
-        result = collect_stored(&vhost);
-    }
-    hash_destroy(&vhost.by_name[0]);
-    hash_destroy(&vhost.by_name[1]);
-    LIST_POP_EACH (struct thing, thing, &vhost.things, link) {
-        result = result == 0 ? read_stored(&vhost, thing) : result;
-        result = result == 0 ? plan_thing(&vhost, thing) : result;
-        buf_release(&thing->native);
-        buf_release(&thing->lines);
-        buf_release(&thing->spec);
-        mem_free(thing);
-    }
-    batch_end(&vhost);
-    buf_release(&vhost.policies);
-    buf_release(&vhost.batch);
     return result;
+}
+
+bool import_vhost_is_planned(const struct import_vhost *self)
+{
+    return self->has_begun && list_is_empty(&self->things);
+}
+
+void import_vhost_destroy(struct import_vhost **self)
+{
+    struct import_vhost *vhost = *self;
+    if (vhost == NULL) {
+        return;
+    }
+    hash_destroy(&vhost->by_name[0]);
+    hash_destroy(&vhost->by_name[1]);
+    LIST_POP_EACH (struct thing, thing, &vhost->things, link) {
+        thing_free(thing);
+    }
+    buf_release(&vhost->policies);
+    buf_release(&vhost->batch);
+    MEM_FREE(*self);
 }

@@ -1,6 +1,7 @@
-/* permission: one of RabbitMQ's regular expressions for names, as far as rules can say the same. */
-#ifndef ADMINCTL_AMQP_PERMISSION_H
-#define ADMINCTL_AMQP_PERMISSION_H
+/* amqp_permission: one of RabbitMQ's regular expressions for names, as far as rules can say the
+ * same. No I/O. */
+#ifndef COMMON_ACCESS_AMQP_PERMISSION_H
+#define COMMON_ACCESS_AMQP_PERMISSION_H
 
 #include "common/base/buf.h"
 
