@@ -44,6 +44,10 @@ export class Busy {
 
   attached(): void {
     this.#told = { busy: false, inHandler: false };
+  }
+
+  /** Call it before the consumer attaches, because its first message may kill the process. */
+  join(): void {
     const [oldest] = all.add(this); // only that one can have been alone
     if (oldest === this) return;
     if (!oldest.#isAmongOthers) oldest.owner.send({ amongOthers: true });

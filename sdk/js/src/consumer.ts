@@ -463,6 +463,12 @@ export class Consumer extends Channel<Message> {
   // --- the channel ---
 
   /** @internal */
+  override open(): Promise<void> {
+    this.#busy.join();
+    return super.open();
+  }
+
+  /** @internal */
   streams(): string[] {
     return [this.#stream];
   }

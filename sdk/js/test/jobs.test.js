@@ -222,15 +222,30 @@ test("a program that listens for SIGTERM decides itself, and the next one ends i
   assert.equal((await take(await stream.consume({ group: "g" }))).failed, 0);
 });
 
+// By chance, rule 4 could blame the mail at its fourth crash. So the mail is quick by then.
 test("the crash of another queue is no failure", async (t) => {
   const mails = await queueOf(t, ["1"]), images = await queueOf(t, ["bad"]);
   assert.deepEqual(await restartUntil(t, Promise.all([mails.dead(0), images.dead()]), `
     for (const name of ["${mails.stream.name}", "${images.stream.name}"]) {
-      (await client.stream(name).consume({ group: "g" })).run(async ({ text }) => {
+      (await client.stream(name).consume({ group: "g" })).run(async ({ text, attempt }) => {
+        if (text !== "bad" && attempt > 3) return;
         await new Promise((resolve) => setTimeout(resolve, text === "bad" ? 100 : 600));
         if (text === "bad") process.exit(1);
       });
     }`), [[], ["bad"]]);
+});
+
+test("a consumer reports a second consumer before that one can get a message", async (t) => {
+  /** @type {string[]} */
+  const seen = [];
+  const { address } = await scriptedServer(t, () => ({}), ({ corr, channel, ...frame }, answer) => {
+    if (frame.extend?.amongOthers) seen.push("among others");
+    if (frame.consume && seen.push("consume")) answer({ corr, channel, consumeOk: {} });
+  });
+  await program(t, address, `
+    for (const name of ["mails", "images"]) await client.stream(name).consume({ group: "g" });
+    process.kill(process.pid, "SIGKILL");`).ended;
+  assert.deepEqual(seen, ["consume", "among others", "consume"]);
 });
 
 test("a cut connection of a living program is no failure", async (t) => {
