@@ -7,6 +7,7 @@
 #include "logd/append/private.h"
 
 #include "common/base/bytes.h"
+#include "logd/ids/cold.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 #include "logd/stream/dedup.h"
@@ -14,6 +15,7 @@
 enum {
     AHEAD_HEADS = 24, /* how many records ahead to prefetch */
     AHEAD_ENTRIES = 12,
+    AHEAD_FILTERS = 2,
 };
 
 struct screen {
@@ -222,6 +224,9 @@ static bool screen_records(struct screen *self)
         }
         if (i + AHEAD_ENTRIES < count) {
             ids_hot_prefetch_entry(hot, &marks[i + AHEAD_ENTRIES].key);
+        }
+        if (i + AHEAD_FILTERS < count) {
+            ids_cold_prefetch(self->ids, &marks[i + AHEAD_FILTERS].key);
         }
         if (!screen_record(self, i, &marks[i])) {
             return false;

@@ -33,16 +33,26 @@ void ids_filter_add(uint8_t *filter, size_t bytes, const struct ids_key *key)
     }
 }
 
+/* Tests all bits, because the processor cannot predict where a loop would end early. */
 static bool filter_has(const struct ids_run *run, const struct ids_key *key)
 {
     const uint8_t *block = filter_block(run->filter, run->filter_bytes, key);
     uint64_t bits = key->low * UINT64_C(0x9e3779b97f4a7c15) ^ key->high;
+    uint64_t has_all = 1;
+#pragma GCC unroll 8
     for (unsigned i = 0; i < FILTER_PROBES; i++, bits = bits >> 9 | bits << 55) {
-        if ((block[(bits & 511) / 8] & 1 << (bits & 7)) == 0) {
-            return false;
-        }
+        has_all &= bytes_get_u64(block + (bits & 511) / 64 * 8) >> (bits & 63);
     }
-    return true;
+    return has_all != 0;
+}
+
+void ids_cold_prefetch(const struct ids *ids, const struct ids_key *key)
+{
+    LIST_EACH (const struct ids_run, run, &ids->runs, link) {
+        const uint8_t *block = filter_block(run->filter, run->filter_bytes, key);
+        __builtin_prefetch(block); /* a block may lie in two cache lines */
+        __builtin_prefetch(block + FILTER_BLOCK - 1);
+    }
 }
 
 /* --- keys and blocks --- */

@@ -26,6 +26,8 @@ void ids_cold_release(struct ids *ids);  /* the runs stay in the database */
 void ids_cold_drop_all(struct ids *ids); /* the runs are deleted */
 /* Returns 1 if the ID was found, 0 if not, or an error of the database. */
 int ids_cold_find(struct ids *ids, const struct ids_key *key, struct ids_entry *ret_entry);
+/* Load the filters' bits for this ID into the processor's cache, a few IDs before ids_cold_find. */
+void ids_cold_prefetch(const struct ids *ids, const struct ids_key *key);
 /* Asks only the filters, so it is quick, and seldom says true for an unknown ID. */
 bool ids_cold_may_have(const struct ids *ids, const struct ids_key *key);
 /* Remove the IDs whose window began at `start_us` or before. */

@@ -14,6 +14,7 @@ enum {
     SPILL_IDS_MAX = 256 << 10,
     SPILL_BLOCK_IDS = 100,
     SPILL_BLOCKS_PER_TURN = 64,
+    SPILL_PREFETCH_IDS = 16,
     SPILL_AHEAD = 2, /* IDs to write to the database for each new one in memory */
     FILTER_PIECE = 64 << 10,
     HEAD_VERSION = 1,
@@ -279,6 +280,11 @@ static int spill_put_block(struct ids_pool *pool, struct bdb_txn *txn, uint32_t 
     uint8_t key[IDS_RUN_KEY_SIZE];
     buf_reset(&pool->block);
     for (uint32_t i = spill->starts[block]; i < spill->starts[block + 1]; i++) {
+        if (i + SPILL_PREFETCH_IDS < spill->run->count) { /* may lie in two cache lines */
+            const struct ids_entry *ahead = &spill->entries[spill->order[i + SPILL_PREFETCH_IDS]];
+            __builtin_prefetch(ahead);
+            __builtin_prefetch(&ahead->ts_us);
+        }
         ids_block_append(&pool->block, &spill->entries[spill->order[i]]);
     }
     if (pool->block.size == 0) {
