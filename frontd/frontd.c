@@ -252,7 +252,7 @@ static void frontd_add_metrics(struct frontd *self)
             metrics_counter(metrics, "railgun_deliveries_total",
                             "Deliveries sent to consumers. Each has one or more records."),
         .delivered_records = metrics_counter(metrics, "railgun_delivered_records_total",
-                                             "Records sent to consumers."),
+                                             "Records sent to consumers of any protocol."),
         .errors = metrics_counter(metrics, "railgun_request_errors_total",
                                   "Requests of clients that ended with an error."),
     };

@@ -14,6 +14,7 @@ from typing import Any
 
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
 from kafka import admin  # type: ignore[import]
+from kafka_fetch_test import metric
 from kafka_groups_test import administrator, commit, consumer, offsets, refused, user
 from kafka_test import kcat, kcat_fails, login
 
@@ -41,6 +42,10 @@ def metrics(node: Node) -> dict[str, int]:
     return {name: int(value) for name, value in found}
 
 
+def delivered_records(node: Node) -> int:
+    return metric(node, "frontd", "delivered_records_total", 15)
+
+
 def connections(node: Node) -> Any:
     """Return what the dashboard lists."""
     address = (node.dir / "run/frontd-0.address").read_text().strip()
@@ -49,13 +54,14 @@ def connections(node: Node) -> Any:
 
 
 def test_metrics_count_and_are_in_the_manual(node: Node) -> None:
-    before = metrics(node)
+    before, delivered_before = metrics(node), delivered_records(node)
     assert nats(node, "core", "counted") == "x"
     kcat(node, "-P", "-t", "counted", stdin="a\nb\nc\n")
     assert kcat(node, "-C", "-t", "counted", "-e") == "a\nb\nc\n"
     risen = {name: value - before[name] for name, value in metrics(node).items()}
     assert (risen["nats_received_total"], risen["nats_sent_total"]) == (1, 1), risen
     assert (risen["kafka_produced_records_total"], risen["kafka_fetched_records_total"]) == (3, 3)
+    assert delivered_records(node) == delivered_before + 3
     assert risen["kafka_requests_total"] > 0 and risen["kafka_refused_batches_total"] == 0
     with consumer(node, "counters") as client:
         client.subscribe(["counted"])

@@ -32,7 +32,7 @@ enum {
 
 /* What the graphs of page/cluster.js use, each between spaces. */
 static const char graphed[] =
-    " railgun_publish_records_total railgun_group_delivered_records_total"
+    " railgun_publish_records_total railgun_delivered_records_total"
     " railgun_group_acked_records_total railgun_bytes_in_total railgun_bytes_out_total"
     " railgun_es_published_total railgun_es_delivered_total railgun_es_dropped_total"
     " railgun_publish_latency_seconds railgun_journal_sync_seconds railgun_delivery_age_seconds ";

@@ -74,6 +74,7 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
                 PUT(ARRAY, partition->is_committed ? 0 : -1, .since = 4),
                 PUT(I32, -1, .since = 11));
     *call->kafka->fetched += (uint64_t) partition->written.records;
+    *call->frontd->counters.delivered_records += (uint64_t) partition->written.records;
     *call->kafka->fetched_packed += (uint64_t) partition->written.packed_records;
     kafka_write_owned(call, &partition->page);
 }

@@ -91,7 +91,7 @@ export function silentNodes(daemons, known = status.value?.nodes ?? []) {
 function measure(interval) {
   return {
     published: interval.rate("logd", "publish_records_total"),
-    delivered: interval.rate("logd", "group_delivered_records_total"),
+    delivered: interval.rate("frontd", "delivered_records_total"),
     acked: interval.rate("logd", "group_acked_records_total"),
     bytesIn: interval.rate("frontd", "bytes_in_total"),
     bytesOut: interval.rate("frontd", "bytes_out_total"),
