@@ -14,6 +14,7 @@ import sys
 from urllib.request import urlopen
 
 import page_actions
+import page_exact
 import page_kinds
 import page_losses
 from browser import Browser
@@ -364,6 +365,7 @@ CHECKS = [
     *page_actions.CHECKS,
     *page_kinds.CHECKS,
     *page_losses.CHECKS,
+    *page_exact.CHECKS,
     a_page_of_another_origin_gets_nothing,
     a_token_logs_in_until_it_is_revoked,
     a_page_follows_a_stream_through_the_death_of_frontd,

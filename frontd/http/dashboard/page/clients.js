@@ -40,7 +40,8 @@ export function connections({ query, signal }) {
     { title: "Subscriptions", value: (row) => row.subscriptions, format: format.count },
     { title: "Unsent", value: (row) => row.outbound_bytes, format: format.bytes },
     { title: "Action", cell: (row) => row.id && button("Close…", () => close(row), "small") },
-  ], { sort: "Age" });
+  ], { sort: "Age", key: (row) => row.id ?? "" });
+  const user = query.get("user");
   const search = searchBox("Search user, address, program", query.get("search"), (search) => {
     remember({ search });
     dispatchEvent(new Event("refresh"));
@@ -48,9 +49,9 @@ export function connections({ query, signal }) {
   const [warning, count] = [h("p", { class: "notice" }), h("p", { class: "note" })];
   const load = async () => {
     /** @type {{frontds: Frontd[]}} */
-    const { frontds } = await get(["connections"], { search: search.value }, signal);
-    const rows = frontds.flatMap(({ node, connections }) =>
-      connections.map((one) => ({ ...one, node })));
+    const { frontds } = await get(["connections"], { search: search.value || user }, signal);
+    const rows = frontds.flatMap(({ node, connections }) => connections
+      .filter((one) => user === null || one.user === user).map((one) => ({ ...one, node })));
     const all = sum(frontds.map((one) => one.count)) ?? 0;
     const silent = (status.value?.nodes ?? []).filter(({ node }) =>
       !frontds.some((one) => one.node === node));
@@ -62,7 +63,8 @@ export function connections({ query, signal }) {
       all > rows.length && ` ${format.count(rows.length)} are listed: search to find others.`);
   };
   return [
-    heading([], "Connections", search),
+    user === null ? heading([], "Connections", search)
+      : heading([link("Connections", ["connections"])], `Connections of ${user}`, search),
     h("div", { class: "card" }, live(signal, load, warning, table.element, count)),
   ];
 }
@@ -85,7 +87,7 @@ export function users({ query, signal }) {
   /** @type {Table<User>} */
   const people = new Table("No users. Add one: adminctl user add NAME --role ROLE", [
     { title: "User", value: (row) => row.name, cell: ({ name = "" }) =>
-      link(name, ["connections"], { search: name }) },
+      link(name, ["connections"], { user: name }) },
     { title: "Namespace", value: (row) => row.namespace },
     { title: "Roles", value: (row) => row.roles.join(", ") },
     { title: "Rules", cell: (row) => lines(row.rules) },

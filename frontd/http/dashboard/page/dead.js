@@ -66,7 +66,8 @@ export function deadLetters(scope, isOpen) {
       cell: (row) => h("div", { class: "actions" }, ...deadActions(scope, [row])) },
   ];
   /** @type {Table<DeadLetter>} */
-  const table = new Table("No dead letters.", isOpen ? all : all.slice(0, -1), { size: 10 });
+  const table = new Table("No dead letters.", isOpen ? all : all.slice(0, -1),
+    { size: 10, key: (row) => String(row.offset) });
   const footer = h("div", { class: "pager" });
   return card("Dead letters", live(signal, async () => {
     /** @type {{items: DeadLetter[], more?: boolean, dlq_stream?: string}} */

@@ -54,16 +54,27 @@ function patchNode(old, fresh) {
   }
 }
 
+/** @param {Node} node */
+function keyOf(node) {
+  return node instanceof Element ? node.getAttribute("data-key") : null;
+}
+
 /**
  * Make the children of `parent` look like these new ones. Elements stay where they can, so that
- * the keyboard's focus, selected text and a click in progress survive a refresh.
+ * the keyboard's focus, selected text and a click in progress survive a refresh. An element with
+ * a `data-key` never takes on another key, so a focused button keeps its object.
  * @param {Element} parent @param {Child[]} children
  */
 export function patch(parent, ...children) {
-  const old = [...parent.childNodes];
   const fresh = present(children).map((one) => (typeof one === "string" ? new Text(one) : one));
-  fresh.forEach((node, i) => (i < old.length ? patchNode(old[i], node) : parent.append(node)));
-  old.slice(fresh.length).forEach((node) => node.remove());
+  const keys = new Set([null, ...fresh.map(keyOf)]);
+  for (const old of [...parent.childNodes]) if (!keys.has(keyOf(old))) old.remove();
+  fresh.forEach((node, i) => {
+    const old = parent.childNodes[i];
+    if (old && keyOf(old) === keyOf(node)) patchNode(old, node);
+    else parent.insertBefore(node, old ?? null);
+  });
+  [...parent.childNodes].slice(fresh.length).forEach((node) => node.remove());
 }
 
 /**

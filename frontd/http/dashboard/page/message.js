@@ -67,7 +67,17 @@ function payloadBlock({ payload = "", payload_base64 }) {
     return [h("pre", {}, payload.slice(0, SHOWN_MAX)),
       note(`These are the first ${format.count(SHOWN_MAX)} characters.`)];
   }
-  return [isJson(payload) ? indented(payload) : h("pre", {}, payload)];
+  const raw = h("pre", {}, payload);
+  if (!isJson(payload)) return [raw];
+  const formatted = indented(payload);
+  const isRaw = h("input", { type: "checkbox" });
+  isRaw.onchange = () => (isRaw.checked ? formatted.replaceWith(raw) : raw.replaceWith(formatted));
+  return [formatted, h("label", {}, isRaw, " Show the raw text")];
+}
+
+/** @param {string} text */
+function oneLine(text) {
+  return text.replace(/\r?\n/g, "↵");
 }
 
 /** @param {Message} message */
@@ -102,12 +112,12 @@ export function messageRow(message) {
       h("span", { class: "first", "data-title": topic === undefined ? "Offset" : "Topic" },
         topic ?? (partition === undefined ? String(offset) : `p${partition}: ${offset}`)),
       h("span", { class: "time", "data-title": "Time" }, format.exactTime(ts_us)),
-      h("span", { class: "key", "data-title": "Key" }, key),
+      h("span", { class: "key", "data-title": "Key" }, oneLine(key)),
       h("span", { class: "size", "data-title": "Size" }, format.bytes(size)),
       payload === undefined || message.is_null
         ? h("span", { class: "unknown", "data-title": "Payload" },
           message.is_null ? "tombstone" : "binary")
-        : h("code", { "data-title": "Payload" }, payload.slice(0, 200))));
+        : h("code", { "data-title": "Payload" }, oneLine(payload.slice(0, 200)))));
   return row;
 }
 

@@ -28,12 +28,33 @@ function download(search, shown) {
   });
 }
 
-/** @param {Search} search @param {Route} route @param {Stream} info */
-async function page(search, { names, query }, info) {
+/**
+ * Search until a record is found or the stream ends. Each step reads a limited amount.
+ * @param {Search} search @param {Stream} info @param {string} from @param {number} before
+ * @param {(text: string) => void} progress
+ */
+async function firstMatches(search, info, from, before, progress) {
+  const isBackwards = from === "latest";
+  let { found, low, high } =
+    await (isBackwards ? backwards(search, info, before) : forwards(search, info, from));
+  const left = () => (isBackwards ? low - info.first_offset : info.next_offset - high);
+  while (found.length === 0 && left() > 0) {
+    progress(`Searching: no match in ${format.count(high - low)} records, ` +
+      `${format.count(left())} are left…`);
+    if (isBackwards) ({ found, low } = await backwards(search, info, low));
+    else ({ found, high } = await forwards(search, info, String(high)));
+  }
+  return { found, low, high };
+}
+
+/**
+ * @param {Search} search @param {Route} route @param {Stream} info
+ * @param {(text: string) => void} progress
+ */
+async function page(search, { names, query }, info, progress) {
   const from = query.get("from") ?? "latest";
   const before = Math.min(Number(query.get("before")) || Infinity, info.next_offset);
-  const { found, low, high } = from === "latest"
-    ? await backwards(search, info, before) : await forwards(search, info, from);
+  const { found, low, high } = await firstMatches(search, info, from, before, progress);
   const older = button("Older", () => go(names, { before: low, ...search.by }));
   const newer = button("Newer", () => go(names, { from: high, ...search.by }));
   older.disabled = low <= info.first_offset;
@@ -114,13 +135,15 @@ function browser(route, scope) {
     !isWhole && button(isFollowing ? "Stop following" : "Follow live",
       () => go(names, { ...chosen(), follow: isFollowing ? "" : 1 })));
   controls.className = "controls";
-  const result = h("div", {}, h("p", { class: "empty", role: "status" }, "Reading…"));
+  const status = h("p", { class: "empty", role: "status" }, "Reading…");
+  const result = h("div", {}, status);
   /** @param {import("./dom.js").Child[]} children */
   const show = (children) => result.replaceChildren(h("div", {}, ...children));
   const read = async () => {
     if (isWhole) return merged(search, streams, from);
     const info = await get(["streams", search.name], {}, signal);
-    return isFollowing ? [following(search, info)] : page(search, route, info);
+    return isFollowing ? [following(search, info)]
+      : page(search, route, info, (text) => patch(status, text));
   };
   read().then(show)
     .catch((error) => patch(result, h("p", { class: "notice", role: "alert" }, textOf(error))));

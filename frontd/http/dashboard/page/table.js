@@ -29,14 +29,18 @@ export class Table {
   /**
    * @param {string} empty the text for a table without rows
    * @param {Column<Given<T>>[]} columns
-   * @param {{sort?: string, size?: number, section?: (row: Given<T>) => string}} options the title
-   *   of a column; rows of a page; the title under which a row is grouped with others
+   * @param {object} options
+   * @param {string} [options.sort] the title of a column
+   * @param {number} [options.size] the number of rows on a page
+   * @param {(row: Given<T>) => string} [options.section] the title that groups a row with others
+   * @param {(row: Given<T>) => string} [options.key] identifies a row that has buttons
    */
-  constructor(empty, columns, { sort = "", size = 50, section } = {}) {
+  constructor(empty, columns, { sort = "", size = 50, section, key } = {}) {
     this.empty = empty;
     this.columns = /** @type {Column<T>[]} */ (columns);
     this.size = size;
     this.section = /** @type {((row: T) => string) | undefined} */ (section);
+    this.key = /** @type {((row: T) => string) | undefined} */ (key);
     this.sorted = this.columns.find((column) => column.title === sort);
     this.descending = this.sorted?.format !== undefined;
     new ResizeObserver(() => requestAnimationFrame(() => this.#fit())).observe(this.element);
@@ -61,7 +65,8 @@ export class Table {
       h("table", {},
         h("thead", {}, h("tr", {}, ...this.columns.map((column) => this.#head(column)))),
         h("tbody", {}, ...page.flatMap((row, i) => [this.#title(row, page[i - 1]),
-          h("tr", {}, ...this.columns.map((column) => this.#cell(column, row)))]))),
+          h("tr", { "data-key": this.key?.(row) },
+            ...this.columns.map((column) => this.#cell(column, row)))]))),
       rows.length > this.size && h("div", { class: "pager" },
         h("span", {},
           `${count(first + 1)}–${count(first + page.length)} of ${count(rows.length)}`),

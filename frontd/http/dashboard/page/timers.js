@@ -65,7 +65,7 @@ function listOf(scope) {
     { title: "Action", cell: (row) => row.name !== undefined && h("div", { class: "actions" },
       opener("Show…", () => show({ ...scope, streams: [row.stream] }, row.name ?? ""), "small"),
       may.pub && !lock && cancelButton(row)) },
-  ], { sort: "Due" });
+  ], { sort: "Due", key: (row) => `${row.stream} ${row.name ?? row.name_base64}` });
   const [tiles, warning] = [h("div", { class: "tiles" }), h("p", { class: "notice" })];
   const [input, footer] = [textInput({ name: "timer", required: true }), h("div")];
   const search = form(() => show(scope, input.value).catch((error) => toast(textOf(error))),

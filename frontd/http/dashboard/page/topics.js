@@ -110,9 +110,11 @@ export function topics({ names, query, signal }) {
   const choice = select([option(exchange)], exchange);
   choice.setAttribute("aria-label", "Exchange");
   choice.onchange = () => go(names, { exchange: choice.value });
-  list("exchanges").then((items) =>
-    choice.replaceChildren(...select(items.map(({ name }) => option(name)), exchange).children),
-  () => {}); // the numbers below say what is wrong
+  list("exchanges").then((items) => {
+    const known = new Set([...items.map(({ name }) => name), exchange]);
+    choice.replaceChildren(...select([...known].map(option), exchange).children);
+    choice.value = exchange;
+  }, () => {}); // the numbers below say what is wrong
   const matcher = h("input", { value: watched ?? "#", required: true, spellcheck: "false" });
   const controls = form(() => go(names, { exchange, watch: matcher.value }),
     field("Topics", matcher), h("button", { class: "primary" }, "Subscribe"),
