@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "common/base/hash.h"
+#include "common/base/line_set.h"
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/wire/mode.h"
@@ -22,14 +23,15 @@ struct catalog_stream {
     uint64_t log_group;
     uint64_t version;
     uint64_t created_us;
-    struct span spec;    /* StreamSpec message bytes */
-    struct span message; /* the whole CatalogStream */
-    struct span origins; /* as in CatalogStream */
-    uint64_t deleted_us; /* 0 if not deleted */
-    uint32_t home;       /* the node of its only replica, or of its first leader */
-    uint32_t partitions; /* of the Kafka topic that it may begin: see topic.h */
-    bool is_replicated;  /* it has several replicas, one of which leads */
-    bool is_mirror;      /* it stands for a mirror, and lists leave it out */
+    struct span spec;          /* StreamSpec message bytes */
+    struct span message;       /* the whole CatalogStream */
+    struct line_set *bindings; /* not filled yet: read `spec` */
+    struct span origins;       /* as in CatalogStream */
+    uint64_t deleted_us;       /* 0 if not deleted */
+    uint32_t home;             /* the node of its only replica, or of its first leader */
+    uint32_t partitions;       /* of the Kafka topic that it may begin: see topic.h */
+    bool is_replicated;        /* it has several replicas, one of which leads */
+    bool is_mirror;            /* it stands for a mirror, and lists leave it out */
     /* Parts of `spec` that are needed for all streams at once: */
     bool is_timers;        /* it has `timers_of` */
     bool belongs_to_queue; /* as in gateway_state.h */
@@ -56,7 +58,8 @@ struct catalog_exchange {
     struct span name;
     uint64_t version;
     uint64_t created_us;
-    struct span spec; /* ExchangeSpec message bytes */
+    struct span spec;          /* ExchangeSpec message bytes */
+    struct line_set *bindings; /* not filled yet: read `spec` */
 };
 
 struct users;
