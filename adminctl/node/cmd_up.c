@@ -53,7 +53,7 @@ static const struct option_spec up_specs[] = {
      "like --amqp, with this second port (default: 5671 if the first is 5672); both accept TLS; 0 "
      "and off as above"},
     {"amqp-monitor-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_AMQP_MONITOR], "PORT",
-     "like --amqp, with queue lengths and health checks at this port (default: the AMQP port plus "
+     "like --amqp, with RabbitMQ's management API at this port (default: the AMQP port plus "
      "10000); 0 and off as above"},
     {"nats-monitor-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_MONITOR], "PORT",
      "like --nats, with NATS's monitoring pages at this port, such as 8222; 0 and off as above"},

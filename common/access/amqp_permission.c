@@ -7,6 +7,7 @@
 #include "common/access/rules.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/gateways/amqp_names.h"
 
 enum { EXPRESSION_SIZE_MAX = 16 << 10, EXPANDED_SIZE_MAX = 8 << 20 };
@@ -153,4 +154,67 @@ void permission_put_rules(const struct permission *self, const char *before, con
         buf_append_text(rules, after);
         buf_append_byte(rules, '\0');
     }
+}
+
+static void put_escaped(struct buf *out, struct span text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        buf_append_text(out, strchr("\\.^$*+?()[]{}|", text.data[i]) != NULL ? "\\" : "");
+        buf_append_byte(out, text.data[i]);
+    }
+}
+
+static void put_alternative(struct buf *out, struct span pattern)
+{
+    LOCAL_BUF(name);
+    buf_append_byte(out, '^');
+    if (span_find(pattern, '*') == pattern.size && span_find(pattern, '#') == pattern.size) {
+        amqp_name_decode(&name, pattern, span_of(""));
+        put_escaped(out, buf_span(&name));
+        buf_append_byte(out, '$');
+        return;
+    }
+    for (bool is_first = true; pattern.size != 0; is_first = false) {
+        bool is_rest = span_is(pattern, "*.#");
+        struct span word = str_take(&pattern, '.');
+        if (span_is(word, "#")) {
+            buf_append_text(out, is_first ? ".*" : "(\\..*)?");
+            continue;
+        }
+        buf_append_text(out, is_first ? "" : "\\.");
+        if (is_rest || (word.size > 1 && word.data[word.size - 1] == '*')) {
+            put_escaped(out, span_make(word.data, word.size - 1));
+            buf_append_text(out, ".*");
+            return;
+        }
+        if (span_is(word, "*")) {
+            buf_append_text(out, "[^.]+");
+        } else {
+            put_escaped(out, word);
+        }
+    }
+    buf_append_byte(out, '$');
+}
+
+void permission_add_pattern(struct buf *expression, struct span pattern)
+{
+    LOCAL_BUF(added);
+    LOCAL_BUF(all);
+    if (span_is(pattern, "#") || span_is(buf_span(expression), ".*")) {
+        buf_set(expression, span_of(".*"));
+        return;
+    }
+    buf_append_byte(&added, '|');
+    put_alternative(&added, pattern);
+    buf_append_byte(&added, '|');
+    buf_printf(&all, "|%s|", buf_text(expression));
+    if (strstr(buf_text(&all), buf_text(&added)) == NULL) {
+        buf_append(expression,
+                   span_after(span_make(added.data, added.size - 1), expression->size == 0));
+    }
+}
+
+bool permission_allows_all(const char *expression)
+{
+    return text_is_among(span_of(expression), ".* ^.* .*$ ^.*$");
 }

@@ -17,4 +17,9 @@ bool permission_has(const struct permission *self, struct span name);
 void permission_put_rules(const struct permission *self, const char *before, const char *after,
                           struct buf *rules);
 
+/* The reverse: add the pattern of a rule to an expression, as one more alternative. */
+void permission_add_pattern(struct buf *expression, struct span pattern);
+/* Is it one of the usual ways to allow every name? */
+bool permission_allows_all(const char *expression);
+
 #endif

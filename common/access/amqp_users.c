@@ -3,9 +3,8 @@
 #include "common/access/amqp_users.h"
 
 #include "common/access/amqp_permission.h"
-#include "common/access/password.h"
 #include "common/access/principal.h"
-#include "common/access/rules.h"
+#include "common/access/rule.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -15,6 +14,8 @@
 #include "common/wire/message.h"
 #include "common/wire/mode.h"
 #include "common/wire/scan.h"
+
+#define PASSWORD "password:"
 
 enum { CONFIGURE, WRITE, READ, PERMISSIONS };
 static const char *const FIELDS[PERMISSIONS] = {"configure", "write", "read"};
@@ -110,7 +111,7 @@ static void put_topic_denials(struct grant *self, const json_t *item)
 {
     const char *exchange = item_text(item, "exchange");
     for (size_t i = WRITE; exchange[0] != '\0' && i <= READ; i++) {
-        if (!text_is_among(span_of(item_text(item, FIELDS[i])), ".* ^.* .*$ ^.*$")) {
+        if (!permission_allows_all(item_text(item, FIELDS[i]))) {
             definitions_refuse(
                 self->file, (struct part){FIELDS[i], self->user, self->vhost},
                 "user '%s': a right for only some routing keys of '%s'" AMQP_UNSUPPORTED,
@@ -127,17 +128,15 @@ static bool is_left_out(struct definitions *file, const char *user)
     return definitions_skip(file, (struct part){"user", user, NULL}) || strcmp(user, "guest") == 0;
 }
 
-/* Add the rules for a further vhost to those of the user, each with the namespace in front. */
-static void add_guest_rules(struct grant *self, const struct grant *further)
+/* Append rules with a namespace in front of what each is about. */
+static void put_guest_rules(struct buf *out, struct span namespace_, struct span rules)
 {
-    LOCAL_BUF(namespace_);
-    (void) definitions_namespace(self->file, further->vhost, &namespace_); /* returns its text */
-    for (struct span rest = buf_span(&further->rules); rest.size != 0;) {
+    for (struct span rest = rules; rest.size != 0;) {
         struct span target = str_take(&rest, '\0');
         struct span effect = str_take(&target, ' ');
         struct span verb = str_take(&target, ' ');
-        buf_printf(&self->rules, "%.*s %.*s %s/%.*s%c", (int) effect.size, effect.data,
-                   (int) verb.size, verb.data, buf_text(&namespace_), (int) target.size,
+        buf_printf(out, "%.*s %.*s %.*s/%.*s%c", (int) effect.size, effect.data, (int) verb.size,
+                   verb.data, (int) namespace_.size, namespace_.data, (int) target.size,
                    target.data, '\0');
     }
 }
@@ -177,7 +176,9 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
             (void) hash_put(by_user, span_of(grant->user), grant); /* it is new */
             continue;
         }
-        add_guest_rules(first, grant);
+        LOCAL_BUF(namespace_);
+        put_guest_rules(&first->rules, span_of(definitions_namespace(file, vhost, &namespace_)),
+                        buf_span(&grant->rules));
         buf_release(&grant->rules);
         mem_free(grant);
     }
@@ -186,9 +187,19 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
 
 /* --- users --- */
 
-/* Returns NULL, or a reason for people. */
-static const char *take_password(const json_t *item, struct password_room *room,
-                                 Railgun__Access *request)
+/* It is the name that Kafka's tools would give to a user with this login. */
+const char *amqp_user_put_name(const struct users *users, const char *login, struct buf *out)
+{
+    LOCAL_BUF(name);
+    buf_printf(&name, PASSWORD "%s", login);
+    Railgun__UserBinding binding = {MESSAGE(user_binding), .name = borrowed(buf_text(&name))};
+    const Railgun__Access naming = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__SET_SCRAM),
+                                    .binding = &binding};
+    return principal_find_user(users, &naming, out);
+}
+
+const char *amqp_user_take_password(const json_t *item, struct password_room *room,
+                                    Railgun__Access *request)
 {
     struct span hash = span_of(item_text(item, "password_hash"));
     struct span plain = span_of(item_text(item, "password"));
@@ -201,16 +212,43 @@ static const char *take_password(const json_t *item, struct password_room *room,
     return plain.size != 0 ? password_make(plain, room, request->bindings[0]) : NULL;
 }
 
+static bool are_among(char *const *rules, size_t count, char *const *others, size_t other_count)
+{
+    bool has_all = true;
+    for (size_t i = 0; has_all && i < count; i++) {
+        size_t at = 0;
+        while (at < other_count && strcmp(rules[i], others[at]) != 0) {
+            at++;
+        }
+        has_all = at < other_count;
+    }
+    return has_all;
+}
+
+/* Has the user exactly these rights, in any order? */
+static bool has_only_rules(const Railgun__User *user, char *const *rules, size_t count)
+{
+    return user->n_roles + user->n_acls == 0 &&
+           are_among(rules, count, user->rules, user->n_rules) &&
+           are_among(user->rules, user->n_rules, rules, count);
+}
+
+/* Point to the rules of a list, and return their number. Stop at one more than a user may have. */
+static size_t split_rules(struct span list, char *rules[RULES_MAX + 1])
+{
+    size_t count = 0;
+    while (list.size != 0 && count <= RULES_MAX) {
+        rules[count++] = borrowed((const char *) str_take(&list, '\0').data);
+    }
+    return count;
+}
+
 static bool is_as_wanted(const struct users *users, const Railgun__User *user,
                          const Railgun__Access *request)
 {
     const Railgun__UserBinding *binding;
-    bool is_same = strcmp(user->namespace_, request->namespace_) == 0 &&
-                   user->n_roles + user->n_acls == 0 && user->n_rules == request->n_rules;
-    for (size_t i = 0; is_same && i < user->n_rules; i++) {
-        is_same = strcmp(user->rules[i], request->rules[i]) == 0;
-    }
-    return is_same &&
+    return strcmp(user->namespace_, request->namespace_) == 0 &&
+           has_only_rules(user, request->rules, request->n_rules) &&
            (request->n_bindings == 0 ||
             users_find_binding(users, span_of(request->bindings[0]->name), &binding) == user);
 }
@@ -247,12 +285,9 @@ static void plan_user(struct definitions *file, struct users *users, const json_
     LOCAL_BUF(namespace_);
     struct password_room room = {0};
     char *rules[RULES_MAX + 1];
-    buf_printf(&login, "password:%s", grant->user);
+    buf_printf(&login, PASSWORD "%s", grant->user);
     Railgun__UserBinding binding = {MESSAGE(user_binding), .name = borrowed(buf_text(&login))};
-    /* It gets the name that Kafka's tools would give to a user with this login. */
-    const Railgun__Access naming = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__SET_SCRAM),
-                                    .binding = &binding};
-    const char *problem = principal_find_user(users, &naming, &name);
+    const char *problem = amqp_user_put_name(users, grant->user, &name);
     Railgun__Access request = {
         MESSAGE(access),
         WITH(op, RAILGUN__ACCESS__OP__ADD_USER),
@@ -262,11 +297,8 @@ static void plan_user(struct definitions *file, struct users *users, const json_
         .bindings = &(Railgun__UserBinding *){&binding},
         WITH(earlier_rules, false), /* so it may have no rights at all */
     };
-    for (struct span rest = buf_span(&grant->rules);
-         rest.size != 0 && request.n_rules <= RULES_MAX;) {
-        rules[request.n_rules++] = borrowed((const char *) str_take(&rest, '\0').data);
-    }
-    problem = problem != NULL ? problem : take_password(item, &room, &request);
+    request.n_rules = split_rules(buf_span(&grant->rules), rules);
+    problem = problem != NULL ? problem : amqp_user_take_password(item, &room, &request);
     problem = problem != NULL ? problem : plan_request(file, users, grant->vhost, &request);
     if (request.n_bindings == 0) {
         definitions_remark(
@@ -322,4 +354,156 @@ int import_plan_users(struct definitions *file, int (*fetch)(void *ud, struct us
     hash_destroy_all(&grants);
     users_destroy(&users);
     return result;
+}
+
+/* --- the permissions of a user that exists --- */
+
+/* NULL if the user has no password. */
+static const char *password_name(const Railgun__User *user)
+{
+    for (size_t i = 0; i < user->n_bindings; i++) {
+        if (span_begins_with(span_of(user->bindings[i]->name), span_of(PASSWORD))) {
+            return user->bindings[i]->name + strlen(PASSWORD);
+        }
+    }
+    return NULL;
+}
+
+const char *amqp_user_login(const Railgun__User *user)
+{
+    return password_name(user) != NULL ? password_name(user) : user->name;
+}
+
+bool amqp_user_is_plain(const Railgun__User *user)
+{
+    return user->n_roles == 0 && password_name(user) != NULL;
+}
+
+/* Read a rule, and give it its namespace. Returns false unless it allows something. */
+static bool read_allow(const Railgun__User *user, size_t index, struct rule *ret_rule)
+{
+    if (rule_read(span_of(user->rules[index]), ret_rule) != NULL || ret_rule->is_deny) {
+        return false;
+    }
+    if (ret_rule->namespace_.size == 0) {
+        ret_rule->namespace_ = span_of(user->namespace_);
+    }
+    return true;
+}
+
+static bool is_of_vhost(const struct rule *rule, struct span namespace_)
+{
+    return (rule->kind == RULES_STREAM || rule->kind == RULES_EXCHANGE) &&
+           span_equal(rule->namespace_, namespace_);
+}
+
+static uint32_t role_verbs(const Railgun__User *user, struct span namespace_)
+{
+    uint32_t verbs = user_verbs(user);
+    return (verbs & ACCESS_OPERATE) != 0 || span_is(namespace_, user->namespace_) ? verbs : 0;
+}
+
+void amqp_user_put_namespaces(const Railgun__User *user, struct buf *out)
+{
+    struct hash *seen = hash_new();
+    buf_printf(out, "%s\n", user->namespace_);
+    for (size_t i = 0; i < user->n_rules; i++) {
+        struct rule rule;
+        if (read_allow(user, i, &rule) && !span_is(rule.namespace_, user->namespace_) &&
+            hash_put(seen, rule.namespace_, out) == NULL) {
+            buf_append(out, rule.namespace_);
+            buf_append_byte(out, '\n');
+        }
+    }
+    hash_destroy(&seen);
+}
+
+bool amqp_user_has_rights(const Railgun__User *user, struct span namespace_)
+{
+    bool has_any = role_verbs(user, namespace_) != 0;
+    for (size_t i = 0; !has_any && i < user->n_rules; i++) {
+        struct rule rule;
+        has_any = read_allow(user, i, &rule) && is_of_vhost(&rule, namespace_);
+    }
+    return has_any;
+}
+
+static void add_patterns(struct buf *expression, const Railgun__User *user, struct span namespace_,
+                         enum access_verb verb, enum rules_kind kind)
+{
+    for (size_t i = 0; i < user->n_rules; i++) {
+        struct rule rule;
+        if (read_allow(user, i, &rule) && is_of_vhost(&rule, namespace_) && rule.kind == kind &&
+            (rule.verbs & verb) != 0 &&
+            (!rule.has_group || pattern_matches(&rule.group, span_of(AMQP_GROUP)))) {
+            permission_add_pattern(
+                expression, /* with the `*` that follows a prefix */
+                span_make(rule.name.text.data, rule.name.text.size + rule.name.is_prefix));
+        }
+    }
+}
+
+json_t *amqp_user_permission(const Railgun__User *user, struct span namespace_)
+{
+    static const enum access_verb verbs[PERMISSIONS] = {ACCESS_ENSURE, ACCESS_PUB, ACCESS_CONSUME};
+    json_t *item = json_object();
+    for (size_t i = 0; i < PERMISSIONS; i++) {
+        LOCAL_BUF(expression);
+        buf_append_text(&expression, (role_verbs(user, namespace_) & verbs[i]) != 0 ? ".*" : "");
+        add_patterns(&expression, user, namespace_, verbs[i], RULES_EXCHANGE);
+        if (i != WRITE || expression.size == 0) { /* see put_writes_to_queues */
+            add_patterns(&expression, user, namespace_, verbs[i], RULES_STREAM);
+        }
+        /* fails only without memory, or for a name that is not UTF-8 */
+        (void) json_object_set_new(item, FIELDS[i], json_string(buf_text(&expression)));
+    }
+    return item;
+}
+
+void amqp_user_put_rules(struct definitions *file, const Railgun__User *user,
+                         struct span namespace_, const json_t *item, struct buf *rules)
+{
+    struct grant grant = {file, amqp_user_login(user), "", item, {0}};
+    put_allows(&grant);
+    if (span_is(namespace_, user->namespace_)) {
+        buf_append(rules, buf_span(&grant.rules));
+    } else {
+        put_guest_rules(rules, namespace_, buf_span(&grant.rules));
+    }
+    buf_release(&grant.rules);
+}
+
+void amqp_user_put_other_rules(const Railgun__User *user, struct span namespace_, struct buf *rules)
+{
+    for (size_t i = 0; i < user->n_rules; i++) {
+        struct rule rule;
+        if (read_allow(user, i, &rule) && !is_of_vhost(&rule, namespace_)) {
+            buf_printf(rules, "%s%c", user->rules[i], '\0');
+        }
+    }
+}
+
+static void ignore_refusal(void *ud, struct part part, const char *reason)
+{
+    (void) ud;
+    (void) part;
+    (void) reason;
+}
+
+bool amqp_user_is_importable(const Railgun__User *user)
+{
+    static const struct definitions_events events = {.refuse = ignore_refusal};
+    struct definitions file = {.events = &events};
+    LOCAL_BUF(namespaces);
+    LOCAL_BUF(list);
+    char *rules[RULES_MAX + 1];
+    amqp_user_put_namespaces(user, &namespaces);
+    for (struct span rest = buf_span(&namespaces); rest.size != 0;) {
+        struct span namespace_ = str_take(&rest, '\n');
+        json_t *item = amqp_user_permission(user, namespace_);
+        amqp_user_put_rules(&file, user, namespace_, item, &list);
+        json_decref(item);
+    }
+    return amqp_user_is_plain(user) && file.refusals == 0 &&
+           has_only_rules(user, rules, split_rules(buf_span(&list), rules));
 }

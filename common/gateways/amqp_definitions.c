@@ -34,7 +34,7 @@ static uint8_t put_value(struct buf *out, json_t *value, unsigned depth)
     double real = json_real_value(value);
     uint64_t bits = (uint64_t) json_integer_value(value);
     if (json_is_string(value)) {
-        buf_append_text(out, json_string_value(value));
+        buf_append(out, span_make(json_string_value(value), json_string_length(value)));
         return 'S';
     }
     if (json_is_boolean(value)) {

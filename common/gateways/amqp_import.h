@@ -18,7 +18,7 @@ struct import_store {
     uint64_t revision; /* of the catalogue, from before anything was read */
 };
 
-/* `name` is a member of file->by_vhost. `removed_policy` is the name of a policy to delete, or NULL.
+/* `name` is a member of file->by_vhost. `removed_policy` names a policy to delete, or is NULL.
  * All arguments are borrowed. */
 struct import_vhost *import_vhost_new(struct definitions *file, const char *name,
                                       struct import_store store, const char *removed_policy);

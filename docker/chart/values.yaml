@@ -60,7 +60,7 @@ kafka: false
 # With `nats`: its monitoring pages on port 8222, and WebSocket on port 8080. See docs/use/nats.md.
 natsMonitor: false
 natsWebsocket: false
-# Serve RabbitMQ's clients on the ports 5672 and 5671, and queue lengths on port 15672.
+# Serve RabbitMQ's clients on the ports 5672 and 5671, and its management API on port 15672.
 amqp: false
 push:
   # Run pushd, for pushes and mirrors.

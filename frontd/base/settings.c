@@ -110,7 +110,7 @@ static const struct conf_key keys[] = {
     {"amqp_tls.port", CONF_STRING, AT(amqp_tls.port), "auto", 1, 5, false,
      "That port. 0: any free port. auto: 5671 if it is free and amqp.port is 5672, else none."},
     {"amqp_monitor.enabled", CONF_BOOL, AT(amqp_monitor.is_enabled), "true", 0, 0, false,
-     "With amqp.enabled: serve the queue lengths and health checks of RabbitMQ's HTTP API."},
+     "With amqp.enabled: serve RabbitMQ's management HTTP API."},
     {"amqp_monitor.port", CONF_STRING, AT(amqp_monitor.port), "auto", 1, 5, false,
      "Port for them. 0: any free port. auto: amqp.port plus 10000 if that is free; any free port "
      "if amqp.port is 0 or above 55535."},

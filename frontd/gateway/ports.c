@@ -222,6 +222,23 @@ const struct listener *ports_listener(const struct frontd *frontd, const char *n
     return NULL;
 }
 
+bool ports_have(const struct frontd *frontd, uint64_t number)
+{
+    for (size_t i = 0; frontd->ports != NULL && i < PORT_COUNT; i++) {
+        const struct listener *listener = frontd->ports->all[i].listener;
+        if (listener != NULL && listener_port(listener) == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void ports_begin_amqp(struct session *session)
+{
+    const struct port *port = &session->frontd->ports->all[PORT_AMQP];
+    port->module->begin(port->state, session);
+}
+
 void ports_report(const struct ports *self, struct buf *out)
 {
     for (size_t i = 0; self != NULL && i < PORT_PUBLISHED; i++) {

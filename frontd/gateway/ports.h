@@ -34,6 +34,11 @@ void ports_report(const struct ports *self, struct buf *out); /* accepts NULL */
  * module is off or this frontd drains. */
 const struct listener *ports_listener(const struct frontd *frontd, const char *name);
 
+/* Does a port with this number take clients? */
+bool ports_have(const struct frontd *frontd, uint64_t number);
+/* Let the AMQP gateway, which must be on, serve a new session that has come through no port. */
+void ports_begin_amqp(struct session *session);
+
 /* Is this the number of Kafka's second port? */
 bool ports_is_published(const struct frontd *frontd, uint16_t number);
 

@@ -1,4 +1,4 @@
-"""AMQP's monitoring port answers the requests of KEDA, Flower and probes."""
+"""RabbitMQ's management API answers the requests of scripts, frameworks and autoscalers."""
 
 import base64
 import json
@@ -12,7 +12,9 @@ from urllib.parse import quote
 
 import pika  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, wait_for
+from nats_test import token_of
 
+GUEST = "guest:guest"
 QUICK = "disable_stats=true"
 COUNTS = "messages", "messages_ready", "messages_unacknowledged", "consumers"
 
@@ -25,18 +27,46 @@ def channel_of(node: Node, vhost: str = "%2F") -> Iterator[Any]:
         yield channel
 
 
-def ask(http: HTTPConnection, path: str, login: str, **headers: str) -> tuple[int, Any]:
+def ask(http: HTTPConnection, route: str, login: str, body: object = None,
+        **headers: str) -> tuple[int, Any]:
+    """The route is a path below /api/, perhaps after a method."""
+    method, _, path = route.rpartition(" ")
     if login:
         headers["Authorization"] = "Basic " + base64.b64encode(login.encode()).decode()
-    http.request("GET", f"/api/{path}", headers=headers)
+    text = body if body is None or isinstance(body, bytes) else json.dumps(body)
+    http.request(method or "GET", f"/api/{path}", text, headers)
     answer = http.getresponse()
     is_json = answer.headers["Content-Type"] == "application/json"
     return answer.status, json.load(answer) if is_json else answer.read()
 
 
-def get(node: Node, path: str, login: str = "guest:guest", **headers: str) -> tuple[int, Any]:
+def get(node: Node, route: str, login: str = GUEST, body: object = None,
+        **headers: str) -> tuple[int, Any]:
     with closing(HTTPConnection(node.address("amqp_monitor"), timeout=PATIENCE)) as http:
-        return ask(http, path, login, **headers)
+        return ask(http, route, login, body, **headers)
+
+
+class Caller:
+    def __init__(self, node: Node, login: str = GUEST) -> None:
+        self.node, self.login = node, login
+
+    def __call__(self, route: str, status: int = 200, body: object = None, **fields: Any) -> Any:
+        """Expect this status, and return the answer."""
+        answer = get(self.node, route, self.login, fields or body)
+        assert answer[0] == status, (route, answer)
+        return answer[1]
+
+    def publish(self, exchange: str, key: str, payload: str = "x", status: int = 200,
+                **fields: Any) -> Any:
+        fields = {"routing_key": key, "payload": payload, "payload_encoding": "string", **fields}
+        return self(f"POST exchanges/{exchange}/publish", status, fields)
+
+    def take(self, queue: str, mode: str = "ack_requeue_false", **fields: Any) -> Any:
+        return self(f"POST queues/{queue}/get", 200, {"count": "9", "ackmode": mode, **fields})
+
+
+def root_of(node: Node, name: str) -> Caller:
+    return Caller(node, "any:" + token_of(node, name, "--role=root"))
 
 
 def names(items: Any) -> list[str]:
@@ -58,27 +88,224 @@ def test_a_queue_is_counted_under_its_own_name(node: Node) -> None:
             wait_for(lambda: [get(node, path)[1][key] for key in COUNTS] == [5, 3, 2, 1])
     for path in "queues", "queues//", "queues/%2f", "queues/default":
         assert names(get(node, f"{path}?{QUICK}")[1]) == odd
-    for path in "queues/%2F/native", "queues/%2F/A", "queues/other/jobs._p1", "overview":
+    for path in "queues/%2F/native", "queues/%2F/A", "queues/other/jobs._p1", "queues/other":
         assert get(node, path)[0] == 404
-    assert get(node, "queues/other") == (200, [])
+    details = get(node, "queues/%2F/jobs._p1")[1]
+    assert details["consumer_details"] == []
 
 
-def test_rates_are_measured_during_the_request(node: Node) -> None:
-    with channel_of(node, "rates") as channel, ThreadPoolExecutor() as pool:
+def test_rates_are_those_of_the_seconds_before_the_request(node: Node) -> None:
+    api = Caller(node)
+
+    def rising() -> list[list[bool]]:
+        return [[item["message_stats"][f"{way}_details"]["rate"] > 0
+                 for way in ("publish", "deliver_get")] for item in api("queues/rates")]
+
+    with channel_of(node, "rates") as channel:
         for name in "busy", "growing", "idle":
             channel.queue_declare(name)
+        for name in "busy", "growing", "growing":
             channel.basic_publish("", name, b"x")
-        answer = pool.submit(get, node, "queues/rates")
-        while not answer.done():
-            channel.basic_publish("", "busy", b"x")
-            channel.basic_publish("", "growing", b"x")
-            channel.basic_get("busy", auto_ack=True)
-            channel.connection.sleep(0.02)
-    rising = [
-        [item["message_stats"][f"{way}_details"]["rate"] > 0 for way in ("publish", "deliver_get")]
-        for item in answer.result()[1]
-    ]
-    assert rising == [[True, True], [True, False], [False, False]]
+        channel.basic_get("busy", auto_ack=True)
+    wait_for(lambda: rising() == [[True, True], [True, False], [False, False]])
+    assert api("queues/rates/growing")["message_stats"]["publish"] == 2
+    wait_for(lambda: api("vhosts/rates")["messages"] == 2)
+
+
+def test_a_script_makes_lists_and_deletes_a_topology(node: Node) -> None:
+    api, pair = Caller(node), "bindings/%2Fa%20b/e/events/q/orders"
+    api("PUT queues/%2Fa%20b/orders", 404)
+    for status in 201, 204:
+        api("PUT vhosts/%2Fa%20b", status, default_queue_type="quorum")
+        api("PUT exchanges/%2Fa%20b/events", status, type="topic", durable="true")
+        api("PUT queues/%2Fa%20b/orders/", status, arguments={"x-message-ttl": 60000})
+    assert "inequivalent" in api("PUT queues/%2Fa%20b/orders", 400, durable=False)["reason"]
+    for wrong in b"[", b"[]", {"durable": "maybe"}, {"arguments": 5}, {"a": [0] * 100001}:
+        api("PUT queues/%2Fa%20b/wrong", 400, wrong)
+    api("PUT queues/%2Fa%20b/" + "x" * 256, 400)
+    assert api("queues/%2Fa%20b/orders?columns=type,arguments.x-message-ttl,delivery_limit") == {
+        "type": "quorum", "arguments": {"x-message-ttl": 60000}, "delivery_limit": 20}
+    assert "/a b" in names(api("vhosts/")) and "events" in names(api("exchanges"))
+    api(f"POST {pair}", 201, routing_key="order.#")
+    api(f"POST {pair}", 201, routing_key="order.#", arguments={"a": 1})
+    api("POST bindings/%2Fa%20b/e/amq.fanout/e/events", 201)
+    api("POST bindings/%2Fa%20b/e/missing/q/orders", 404)
+    plain, special = (each["properties_key"] for each in api(pair))
+    assert plain == "order.%23" and api(f"{pair}/{quote(special)}")["arguments"] == {"a": 1}
+    for route, sources in (("bindings/%2Fa%20b", ["", "events", "events", "amq.fanout"]),
+                           ("queues/%2Fa%20b/orders/bindings", ["", "events", "events"]),
+                           ("exchanges/%2Fa%20b/events/bindings/source", ["events", "events"]),
+                           ("exchanges/%2Fa%20b/events/bindings/destination", ["amq.fanout"])):
+        assert [each["source"] for each in api(route)] == sources
+    assert api.publish("%2Fa%20b/amq.fanout", "order.paid") == {"routed": True}
+    api("DELETE queues/%2Fa%20b/orders?if-empty=true", 400)
+    api("DELETE exchanges/%2Fa%20b/events?if-unused=true", 400)
+    api("DELETE queues/%2Fa%20b/orders/contents", 204)
+    for status in 204, 404:
+        api(f"DELETE {pair}/{quote(special)}", status)
+        api(f"DELETE {pair}/order.%23", status)
+        api("DELETE bindings/%2Fa%20b/e/amq.fanout/e/events/~", status)
+        api("DELETE queues/%2Fa%20b/orders?if-empty=true&if-unused=true", status)
+        api("DELETE exchanges/%2Fa%20b/events", status)
+    api("PUT exchanges/%2Fa%20b/left", 201)
+    with channel_of(node, "%2Fa%20b") as channel:
+        channel.queue_declare("own", exclusive=True)
+        channel.queue_declare("full", durable=True)
+        channel.basic_publish("", "full", b"x")
+        for status in 204, 404:
+            api("DELETE vhosts/%2Fa%20b", status)
+    assert "/a b" not in names(api("vhosts"))
+    api("PUT vhosts/%2Fa%20b", 201)
+    assert api("queues/%2Fa%20b") == []
+    assert "not supported" in api("PUT parameters/shovel/%2F/move", 501)["reason"]
+
+
+def test_messages_are_published_and_taken_with_their_properties(node: Node) -> None:
+    api = Caller(node)
+    dead = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
+    api("PUT vhosts/mail", 201)
+    api("PUT queues/mail/dead", 201)
+    api("PUT queues/mail/box", 201,
+        arguments={**dead, "x-max-length": 2, "x-overflow": "reject-publish"})
+    properties = {"delivery_mode": 2, "timestamp": 7, "type": "", "user_id": "guest",
+                  "headers": {"list": [1.5, None, {"deep": True}], "text": "ä"}}
+    large = base64.b64encode(b"\xff" * 1000000).decode()
+    api.publish("mail/amq.default", "box", "a\0ä", properties=properties)
+    api.publish("mail/", "box", large, payload_encoding="base64")
+    api.publish("mail/amq.default", "box", status=400)
+    api.publish("mail/amq.direct", "box", status=400, properties={"priority": 256})
+    api.publish("mail/missing", "box", status=404)
+    assert api.publish("mail/amq.direct", "box") == {"routed": False}
+    first, second = api.take("mail/box", "ack_requeue_true")
+    assert (first["payload"], first["properties"]) == ("a\0ä", properties)
+    assert (second["payload"], second["payload_encoding"]) == (large, "base64")
+    [again] = api.take("mail/box", count=1, truncate=1)
+    assert (again["payload"], again["payload_bytes"], again["redelivered"]) == ("a", 4, True)
+    assert len(api.take("mail/box", "reject_requeue_false")) == 1 and api.take("mail/box") == []
+    wait_for(lambda: api("queues/mail/dead")["messages"] == 1)
+
+
+def test_a_framework_finds_the_version_and_sets_a_policy(node: Node) -> None:
+    def state() -> list[object]:
+        queue = api("queues/bus/sales")
+        return [queue.get("policy"), queue["effective_policy_definition"], queue["delivery_limit"]]
+
+    api = Caller(node)
+    policy = {"pattern": "^sales$", "apply-to": "quorum_queues", "priority": 100,
+              "definition": {"delivery-limit": -1}}
+    assert api("overview")["rabbitmq_version"].startswith("4.")
+    assert "stream_queue" in names(api("feature-flags")) and api("nodes")[0]["running"]
+    api("PUT vhosts/bus", 201)
+    assert api("aliveness-test/bus") == {"status": "ok"}
+    api("health/checks/port-listener/" + node.address("amqp").rpartition(":")[2])
+    api("health/checks/protocol-listener/mqtt", 503)
+    api("PUT queues/bus/sales", 201, arguments={"x-queue-type": "quorum"})
+    api("PUT policies/bus/far", 400, pattern="", definition={"federation-upstream": "x"})
+    for status in 201, 204:
+        api("PUT policies/bus/nsb", status, policy)
+    assert api("policies/bus") == [{"vhost": "bus", "name": "nsb", **policy}]
+    assert state() == ["nsb", policy["definition"], "unlimited"]
+    for status in 204, 404:
+        api("DELETE policies/bus/nsb", status)
+    assert state() == [None, {}, 20]
+
+
+def test_a_user_has_just_the_permissions_that_it_was_given(node: Node) -> None:
+    root, app = root_of(node, "granter"), Caller(node, "app@corp:secret")
+    some = {"configure": "^app-.*", "write": "^app-.*", "read": "^app-.*|^news$"}
+    vhosts = "one", "two", "three"
+    Caller(node)("PUT users/app@corp", 401, password="secret")
+    for status in 201, 204:
+        root("PUT users/app@corp", status, password="secret", tags="management")
+    for vhost in vhosts:
+        root(f"PUT vhosts/{vhost}", 201)
+    root("PUT queues/one/hidden", 201)
+    root("PUT exchanges/one/hidden", 201)
+    Caller(node)("PUT permissions/one/guest", 204, dict.fromkeys(some, ".*"))
+    root("PUT permissions/one/app@corp", 400, {**some, "read": "^[a-f]+$"})
+    app("queues/one", 401)
+    assert app("queues") == [] and app("whoami")["name"] == "app@corp"
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda each: root(f"PUT permissions/{each}/app@corp", 201, some), vhosts))
+    assert root("permissions/one/app@corp") == {"user": "app@corp", "vhost": "one", **some}
+    assert names(app("vhosts")) == ["/", *sorted(vhosts)]
+    app("PUT queues/one/app-jobs", 201)
+    app("DELETE queues/one/hidden", 401)
+    for route in "queues", "exchanges", "bindings", "queues?page=1&name=hid":
+        assert "hidden" not in str(app(route))
+    assert app("overview")["object_totals"]["queues"] == 1
+
+    url = f"amqp://app%40corp:secret@{node.address('amqp')}/one"
+    channel = pika.BlockingConnection(pika.URLParameters(url)).channel()
+    channel.basic_consume("app-jobs", print, consumer_tag="worker")
+    root("PUT users/app@corp", 204, password="secret")  # it ends no connection
+    with channel_of(node, "one"):
+        [connection] = root("connections/username/app@corp")
+        assert len(root("vhosts/one/connections")) == 2
+    assert (connection["user"], connection["vhost"]) == ("app@corp", "one")
+    for consumers in app("consumers"), app("queues/one/app-jobs")["consumer_details"]:
+        assert [each["consumer_tag"] for each in consumers] == ["worker"]
+    root(f"DELETE connections/{quote(connection['name'])}", 204)
+    wait_for(lambda: get(node, f"connections/{quote(connection['name'])}")[0] == 404)
+
+    for status in 204, 404:
+        root("DELETE permissions/one/app@corp", status)
+    Caller(node)("DELETE vhosts/two", 401)
+    root("DELETE vhosts/two", 204)
+    assert [each["vhost"] for each in root("users/app@corp/permissions")] == ["three"]
+    for tags, status in (["administrator"], 200), ([], 401):
+        root("PUT users/app@corp", 204, tags=tags)
+        app("users", status)
+    root("DELETE users/app@corp", 204)
+    app("whoami", 401)
+
+
+def test_definitions_go_out_and_come_back(node: Node) -> None:
+    def of_vhost(definitions: Any) -> Any:
+        sections = "permissions", "policies", "queues", "exchanges", "bindings"
+        return {name: [each for each in definitions[name] if each["vhost"] == "site"]
+                for name in sections}
+
+    root = root_of(node, "mover")
+    given = {name: [{"vhost": "site", **item}] for name, item in {
+        "permissions": {"user": "web", "configure": "", "write": "^in$", "read": ""},
+        "policies": {"name": "short", "pattern": "", "apply-to": "queues", "priority": 0,
+                     "definition": {"max-length": 5}},
+        "queues": {"name": "jobs ü", "type": "classic", "durable": True, "auto_delete": False,
+                   "arguments": {"x-max-priority": 3}},
+        "exchanges": {"name": "in", "type": "topic", "durable": True, "auto_delete": False,
+                      "internal": False, "arguments": {}},
+        "bindings": {"source": "in", "destination": "jobs ü", "destination_type": "queue",
+                     "routing_key": "#", "arguments": {}},
+    }.items()}
+    whole = {**given, "users": [{"name": "web", "password": "web"}]}
+    Caller(node)("POST definitions", 401, whole)
+    root("POST definitions", 400, {**whole, "parameters": [{"name": "a", "component": "shovel"}]})
+    root("vhosts/site", 404)
+    root("POST definitions", 204, whole)
+    assert Caller(node, "web:web").publish("site/in", "a") == {"routed": True}
+    with channel_of(node, "site") as channel:
+        channel.queue_declare("own", exclusive=True)
+        channel.queue_bind("own", "in")
+        exported = root("definitions")
+    assert of_vhost(exported) == given and names(exported["users"]) == ["web"]
+    root("POST bindings/site/e/in/q/jobs%20%C3%BC", 201, routing_key="later")
+    root("POST definitions", 204, exported)
+    assert [each["routing_key"] for each in root("exchanges/site/in/bindings/source")
+            if each["destination"] != "own"] == ["#", "later"]
+    assert Caller(node)("definitions")["users"] == []
+    root("PUT vhosts/copy", 201)
+    root("POST definitions/copy", 204, root("definitions/site"))
+    assert root("definitions/copy") == root("definitions/site")
+
+
+def test_a_web_page_changes_nothing(node: Node) -> None:
+    login = root_of(node, "browsing").login
+    own = "http://" + node.address("amqp_monitor")
+    for header in {"Origin": own}, {"Origin": "null"}, {"Sec-Fetch-Site": "same-origin"}:
+        assert get(node, "PUT vhosts/forged", login, None, **header)[0] == 403
+    assert get(node, "PUT vhosts/forged", "")[0] == 401
+    assert get(node, "vhosts/forged")[0] == 404
 
 
 def test_queues_are_chosen_by_a_part_of_their_names_and_come_in_pages(node: Node) -> None:
@@ -95,6 +322,7 @@ def test_queues_are_chosen_by_a_part_of_their_names_and_come_in_pages(node: Node
     assert page("page=1&use_regex=true&name=%5Email|%5Cd%24") == (["c.Mail.1", "mail@x"], 1)
     assert page("page=1&use_regex=true&name=none") == ([], 0)
     assert page("page=2&page_size=3") == (["b", "c.Mail.1"], 2)
+    assert page("page=2&page_size=2&sort=name&sort_reverse=true") == (["a.mail", "b"], 3)
     wrong = "0", "2", "x", "1&page_size=0", "1&page_size=501", "1&use_regex=true&name=("
     for query in *wrong, "1&name=" + "x" * 1025:
         assert get(node, f"queues/pages?page={query}")[0] == 400, query
@@ -115,7 +343,7 @@ def test_each_request_has_its_own_login_and_sees_only_its_queues(node: Node) -> 
             assert names(ask(http, f"queues/%2F?{QUICK}", login)[1]) == ["mail"]
             assert ask(http, "queues/shop/secret", login)[0] == 404
             assert ask(http, "queues/default", login)[0] == 401
-    for login in "scaler:wrong", "guest:wrong", ":":
+    for login in "scaler:wrong", "guest:wrong", ":", "":
         assert get(node, "queues", login)[0] == 401
     assert get(node, "queues", Via="1.1 proxy")[0] == 401
     assert get(node, "queues", Origin="https://site.example")[0] == 403

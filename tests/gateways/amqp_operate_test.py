@@ -54,9 +54,9 @@ def test_further_ports_follow_the_first_and_a_taken_one_is_named(node: Node) -> 
 
 
 def test_the_monitor_needs_tls_and_a_login_from_other_machines(_: Node) -> None:
-    def status(scheme: str, login: str, path: str = "queues") -> str:
+    def status(scheme: str, login: str, path: str = "queues", *more: str) -> str:
         url = f"{scheme}://{login}@10.9.0.1:15680/api/{path}"
-        trust = "--cacert", str(node.dir / "ca.pem")
+        trust = "--cacert", str(node.dir / "ca.pem"), *more
         return run("curl", "-so/dev/null", "--noproxy", "*", "-w%{http_code}", *trust, url)
 
     run("ip", "address", "add", "10.9.0.1", "dev", "lo")
@@ -64,6 +64,8 @@ def test_the_monitor_needs_tls_and_a_login_from_other_machines(_: Node) -> None:
         token = re.split("//|@", node.adminctl("user", "add", "keda", "--role", "read"))[1]
         (node.dir / "ca.pem").write_text(node.adminctl("cert", "ca"))
         assert status("https", f"any:{token}") == "200"
+        writer = re.split("//|@", node.adminctl("user", "add", "script", "--role", "admin"))[1]
+        assert status("https", f"any:{writer}", "queues/%2F/jobs", "-XPUT") == "201"
         assert status("http", f"any:{token}") == status("https", "guest:guest") == "401"
         assert status("https", "guest:guest", "health/checks/alarms") == "401"
         assert status("http", "no:body", "health/checks/ready-to-serve-clients") == "200"

@@ -1,5 +1,6 @@
 """The rows of AMQP. Each of the model's names is a queue, and an exchange."""
 
+import json
 import re
 from base64 import b64encode
 from collections.abc import Callable
@@ -12,7 +13,7 @@ import rights_native
 from gateway_node import HERE, PATIENCE, Node
 from pika.exceptions import ChannelClosedByBroker  # type: ignore[import]
 from rights_model import NAMES, Need, Rights, Row, Table, Target
-from rights_model import anybody, both, either, exchange, sees, stream
+from rights_model import anybody, both, either, exchange, role, sees, stream
 from rights_native import other_exchange, second
 
 
@@ -52,6 +53,7 @@ class Links:
     def __init__(self, node: Node, token: str) -> None:
         self.owner, self.user = Link(node), Link(node, token)
         self.monitor, self.login = node.address("amqp_monitor"), b64encode(f"x:{token}".encode())
+        self.tried: set[str] = set()
         for name in NAMES:
             rights_native.Link(node, "").ask("delete", {"kind": "STREAM", "name": name})
             self.owner.channel.queue_declare(name)
@@ -63,7 +65,7 @@ def requests(_: Node) -> set[str]:
     monitor = (HERE.parents[1] / "frontd/amqp/monitor/monitor.c").read_text()
     names = re.findall(r"\bAMQP_((?:QUEUE|EXCHANGE|BASIC)_[A-Z]+) =",
                        (HERE.parents[1] / "common/gateways/amqp_method.h").read_text())
-    names += re.findall(r'\{"[A-Z]+", "(/[^"]*)"', monitor)
+    names += map(" ".join, re.findall(r'^ +(GET|PUT|POST|DELETE)\("([^"]*)"', monitor, re.M))
     others = "qos cancel return deliver ack reject recover nack"
     return set(map(str.lower, names)) - {f"basic_{each}" for each in others.split()}
 
@@ -94,14 +96,35 @@ def row(key: str, need: Need, arguments: Callable[[Target], tuple[Any, ...]], **
     ROWS[key] = Row(need, send)
 
 
-def page(path: str, need: Need, shows: str) -> None:
-    def send(links: Links, target: Target) -> bool:
-        url = path.format(vhost="%2F", queue=target.name) + "?disable_stats=true"
-        with closing(HTTPConnection(links.monitor, timeout=PATIENCE)) as http:
-            http.request("GET", url, headers={"Authorization": "Basic " + links.login.decode()})
-            return shows.format(queue=target.name) in http.getresponse().read().decode()
+def route(key: str, need: Need, body: object = None, shows: str = "") -> None:
+    """The caller may use the route if the answer has the name in its field `shows`, or else if the
+    status is not 401. A route for anybody is tried only by the first user."""
+    method, path = key.split()
+    of_exchange = path.startswith("exchanges")
 
-    ROWS[path] = Row(need, send)
+    def send(links: Links, target: Target) -> bool:
+        if need is anybody and key in links.tried:
+            return True
+        links.tried.add(key)
+        name = target.txn if of_exchange else target.name
+        url = "/api/" + path.format(
+            VHOST="%2F", NAME=name, QUEUE=target.name, EXCHANGE=target.name, SOURCE=target.txn,
+            USER="nobody", PROPERTIES="none", PORT=1, PROTOCOL="amqp", key="none")
+        with closing(HTTPConnection(links.monitor, timeout=PATIENCE)) as http:
+            http.request(method, url, None if body is None else json.dumps(body),
+                         {"Authorization": "Basic " + links.login.decode()})
+            answer = http.getresponse()
+            text = answer.read().decode()
+        if method == "DELETE" and answer.status == 204 and path.endswith("{NAME}"):
+            assert links.owner.may("exchange_declare" if of_exchange else "queue_declare", name)
+        return f'"{shows}":"{target.name}"' in text if shows else answer.status != 401
+
+    ROWS[key.lower()] = Row(need, send)
+
+
+def routes(need: Need, method: str, paths: str, body: object = None, shows: str = "") -> None:
+    for path in paths.split():
+        route(f"{method} {path}", need, body, shows)
 
 
 def reads(rights: Rights, target: Target) -> bool:
@@ -143,9 +166,46 @@ row("basic_publish, with a copy", both(stream("pub"), second("pub")),
     lambda t: ("", t.name, "x", pika.BasicProperties(headers={"BCC": [t.txn]})))
 row("basic_get", reads, lambda t: (t.name, True))
 row("basic_consume", reads, lambda t: (t.name, print))
-for end in "", "/", "//", "/{vhost}", "/{vhost}/", "/{vhost}/{queue}":
-    page(f"/api/queues{end}", sees, '"name":"{queue}"')
-for check in "alarms", "local-alarms", "virtual-hosts", "ready-to-serve-clients":
-    page(f"/api/health/checks/{check}", anybody, '"ok"')
+
+# The management API. amqp_monitor_test.py tries what its other lists show.
+PAIR = "bindings/{VHOST}/e/{SOURCE}"
+routes(sees, "GET", "queues queues// queues/{VHOST} queues/{VHOST}/{NAME}", shows="name")
+routes(sees, "GET", "bindings bindings/{VHOST} queues/{VHOST}/{QUEUE}/bindings",
+       shows="destination")
+routes(CONFIGURES, "PUT", "queues/{VHOST}/{NAME}", {"durable": False})
+routes(CONFIGURES, "DELETE", "queues/{VHOST}/{NAME}")
+routes(reads, "DELETE", "queues/{VHOST}/{NAME}/contents")
+routes(reads, "POST", "queues/{VHOST}/{NAME}/get", {"ackmode": "ack_requeue_true"})
+routes(exchange("ensure"), "PUT", "exchanges/{VHOST}/{NAME}", {"durable": False})
+routes(exchange("ensure"), "DELETE", "exchanges/{VHOST}/{NAME}")
+MESSAGE = {"routing_key": "", "payload": "x", "payload_encoding": "string"}
+routes(exchange("pub"), "POST", "exchanges/{VHOST}/{NAME}/publish", MESSAGE)
+routes(anybody, "POST", "exchanges/{VHOST}//publish", MESSAGE)  # to no queue
+routes(both(stream("pub"), exchange("consume")), "POST", PAIR + "/q/{QUEUE}")
+routes(both(other_exchange("pub"), exchange("consume")), "POST", PAIR + "/e/{EXCHANGE}")
+routes(anybody, "DELETE", f"{PAIR}/q/{{QUEUE}}/{{PROPERTIES}} {PAIR}/e/{{EXCHANGE}}/{{PROPERTIES}}")
+routes(role("operate"), "GET", "nodes nodes/{NAME} definitions definitions/{VHOST}")
+routes(role("operate"), "PUT", "vhosts/{VHOST} policies/{VHOST}/{NAME} permissions/{VHOST}/{USER}")
+routes(role("operate"), "POST", "definitions definitions/{VHOST}")
+routes(role("operate"), "DELETE", "policies/{VHOST}/{NAME} connections/{NAME}")
+routes(role("operate"), "DELETE", "vhosts/{VHOST}", "a wrong body")
+routes(role("operate"), "GET",
+       "connections connections/{NAME} connections/username/{USER} vhosts/{VHOST}/connections")
+routes(role("root"), "GET", """users users/{USER} users/{USER}/permissions permissions
+    permissions/{VHOST}/{USER} vhosts/{VHOST}/permissions""")
+routes(role("root"), "PUT", "users/{USER}", {"password": 1})
+routes(role("root"), "DELETE", "users/{USER} permissions/{VHOST}/{USER}")
+routes(anybody, "GET", f"""overview whoami cluster-name feature-flags aliveness-test/{{VHOST}}
+    vhosts vhosts/{{VHOST}} consumers consumers/{{VHOST}} policies policies/{{VHOST}}
+    policies/{{VHOST}}/{{NAME}} exchanges exchanges/{{VHOST}} exchanges/{{VHOST}}/{{NAME}}
+    exchanges/{{VHOST}}/{{SOURCE}}/bindings/source {PAIR}/q/{{QUEUE}} {PAIR}/e/{{EXCHANGE}}
+    exchanges/{{VHOST}}/{{EXCHANGE}}/bindings/destination {PAIR}/q/{{QUEUE}}/{{PROPERTIES}}
+    {PAIR}/e/{{EXCHANGE}}/{{PROPERTIES}} healthchecks/node parameters global-parameters
+    operator-policies topic-permissions vhost-limits user-limits""")
+for check in """alarms local-alarms virtual-hosts ready-to-serve-clients is-in-service
+        port-listener/{PORT} protocol-listener/{PROTOCOL}""".split():
+    route(f"GET health/checks/{check}", anybody)
+for verb in "GET", "PUT", "POST", "DELETE":
+    route(verb + " {key}", anybody)
 
 TABLE = Table(requests, Links, ROWS)

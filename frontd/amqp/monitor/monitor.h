@@ -1,5 +1,4 @@
-/* monitor: the routes of RabbitMQ's HTTP API that scalers and probes read
- * (docs/operate/monitor.md). */
+/* monitor: RabbitMQ's management HTTP API (docs/use/amqp-api.md). */
 #ifndef FRONTD_AMQP_MONITOR_MONITOR_H
 #define FRONTD_AMQP_MONITOR_MONITOR_H
 

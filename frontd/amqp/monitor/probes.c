@@ -1,90 +1,226 @@
-/* probes: the health checks. An alarm is a full disk. raftd asks all nodes about that, so calls
- * share its answer. Must never say "ok" without one. */
+/* probes: the health checks, the nodes and the overview. An alarm is a full disk. raftd asks all
+ * nodes about that, so calls share its answer. Must never say "ok" without one. */
 #include "frontd/amqp/monitor/private.h"
 
-#include "common/wire/client.view.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "common/base/text.h"
+#include "common/wire/cluster.h"
 #include "common/wire/reason_kinds.h"
 
+#include "frontd/conn/listener.h"
+#include "frontd/gateway/ports.h"
 #include "frontd/http/api/health.h"
 #include "frontd/http/api/shared_status.h"
 
 enum { LOOK_MS = 10 };
 
-struct probe {
-    struct wheel_timer timer;
-    bool is_local;
-};
-
-void *probes_new(struct frontd *frontd, struct owner *owner)
-{
-    return shared_status_new(frontd, owner);
-}
+/* --- health --- */
 
 /* `problem` is NULL if there is none. */
-static void answer(struct web_call *call, const char *problem)
+static void answer(struct manage_call *call, const char *problem)
 {
     if (problem != NULL) {
-        caller_refuse(call, 503, "status", "failed", span_of(problem));
+        manage_respond(call, 503, json_pack("{ss ss}", "status", "failed", "reason", problem));
     } else {
-        web_respond(call, 200, WEB_JSON, span_of("{\"status\":\"ok\"}"));
+        manage_respond(call, 200, json_pack("{ss}", "status", "ok"));
     }
 }
 
-void probe_ready(struct web_call *call)
+void probe_ready(struct manage_call *call)
 {
-    answer(call, api_health_problem(call->frontd));
+    answer(call, api_health_problem(call->web->frontd));
 }
 
-static void look(struct wheel_timer *timer, void *ud)
+/* Returns false if the step has to be repeated. Then the next step has a pause. */
+static bool find_status(struct manage_call *call, struct cluster_ok_view *ret_cluster)
 {
-    struct web_call *call = ud;
-    const struct probe *self = call->ud;
-    const struct shared_status *status = call->part;
-    if (status->is_asking) {
-        loop_timer_start(call->frontd->loop, timer, LOOK_MS);
+    struct shared_status *status = call->monitor->status;
+    if (!call->has_asked_status) {
+        call->has_asked_status = true;
+        shared_status_ask(status);
+    }
+    *ret_cluster = cluster_ok_view(buf_span(&status->answer));
+    call->pause_ms = status->is_asking ? LOOK_MS : 0;
+    return !status->is_asking;
+}
+
+static void check_disks(struct manage_call *call, bool is_local)
+{
+    struct cluster_ok_view cluster;
+    if (!find_status(call, &cluster)) {
+        manage_then(call, call->route->run);
         return;
     }
-    struct cluster_ok_view cluster = cluster_ok_view(buf_span(&status->answer));
     const char *problem = cluster.has_health ? NULL : "raftd does not answer";
     VIEW_EACH (health_reason, reason, health_view(cluster.health).reasons) {
         if (span_is(reason.kind, reason_kinds[REASON_DISK_FULL].name) &&
-            (!self->is_local || cluster.nodes.count <= 1 || reason.node == call->frontd->node)) {
+            (!is_local || cluster.nodes.count <= 1 || reason.node == call->web->frontd->node)) {
             problem = "a disk is full";
         }
     }
     answer(call, problem);
 }
 
-static void on_answer(struct web_call *call, const struct gateway_answer *frame)
+void probe_alarms(struct manage_call *call)
 {
-    struct probe *self = call->ud;
-    if (frame->type == BODY(HELLO_OK)) {
-        shared_status_ask(call->part);
-        look(&self->timer, call);
+    check_disks(call, false);
+}
+
+void probe_local_alarms(struct manage_call *call)
+{
+    check_disks(call, true);
+}
+
+/* --- listeners --- */
+
+static const struct protocol {
+    const char *module;
+    const char *names; /* RabbitMQ's; the first is shown */
+} protocols[] = {{"amqp", "amqp amqp091 amqp/ssl amqps"}, {"amqp_monitor", "http https"}};
+enum { PROTOCOL_COUNT = sizeof(protocols) / sizeof(protocols[0]) };
+
+void probe_listener(struct manage_call *call)
+{
+    uint64_t port = 0;
+    (void) str_to_u64(manage_param(call, "PORT"), &port); /* else no listener has it */
+    bool is_open = ports_have(call->web->frontd, port);
+    for (size_t i = 0; i < PROTOCOL_COUNT; i++) {
+        is_open |= text_is_among(manage_param(call, "PROTOCOL"), protocols[i].names) &&
+                   ports_listener(call->web->frontd, protocols[i].module) != NULL;
     }
+    answer(call, is_open ? NULL : "No active listener");
 }
 
-static void on_end(struct web_call *call)
+static json_t *listeners_of(const struct frontd *frontd)
 {
-    struct probe *self = call->ud;
-    wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
+    json_t *all = json_array();
+    for (size_t i = 0; i < PROTOCOL_COUNT; i++) {
+        const struct listener *listener = ports_listener(frontd, protocols[i].module);
+        struct span names = span_of(protocols[i].names);
+        if (listener != NULL) {
+            value_append(all, json_pack("{so so so}", "node", probes_node_name(frontd->node),
+                                        "protocol", value_of_text(str_take(&names, ' ')), "port",
+                                        value_of_number(listener_port(listener))));
+        }
+    }
+    return all;
 }
 
-static void begin(struct web_call *call, bool is_local)
+/* --- the cluster --- */
+
+json_t *probes_node_name(uint64_t node)
 {
-    static const struct web_events events = {.on_answer = on_answer, .on_end = on_end};
-    struct probe *self = web_use_state(call, &events, sizeof(*self));
-    self->is_local = is_local;
-    wheel_timer_init(&self->timer, look, call);
-    caller_log_in(call);
+    return json_string(STR_FORMAT(40, "railgun@%" PRIu64, max_u64(node, CLUSTER_FOUNDER)));
 }
 
-void probe_alarms(struct web_call *call)
+static void add_node(struct manage_call *call, uint64_t node, bool is_running)
 {
-    begin(call, false);
+    json_t *name = probes_node_name(node);
+    if (listing_wants(call, span_or_empty(json_string_value(name)))) {
+        listing_add(call, json_pack("{sO ss sb s[]}", "name", name, "type", "disc", "running",
+                                    is_running, "partitions"));
+    }
+    json_decref(name);
 }
 
-void probe_local_alarms(struct web_call *call)
+bool nodes_source(struct manage_call *call)
 {
-    begin(call, true);
+    struct cluster_ok_view cluster;
+    if (!find_status(call, &cluster)) {
+        return false;
+    }
+    if (!cluster.has_health) {
+        manage_refuse(call, 503, "raftd does not answer");
+    } else if (cluster.nodes.count == 0) {
+        add_node(call, call->web->frontd->node, true);
+    }
+    VIEW_EACH (cluster_node_info, node, cluster.nodes) {
+        add_node(call, node.node, span_is(node.state, "up"));
+    }
+    return true;
+}
+
+/* RabbitMQ 4 cannot switch these off. NServiceBus takes `stream_queue` as the sign of dead letters
+ * that are never lost, and does not start without it. */
+bool feature_flags_source(struct manage_call *call)
+{
+    for (struct span rest = span_of("implicit_default_bindings quorum_queue stream_queue");
+         rest.size != 0;) {
+        struct span name = str_take(&rest, ' ');
+        if (listing_wants(call, name)) {
+            listing_add(call, json_pack("{so ss ss ss ss ss}", "name", value_of_text(name), "state",
+                                        "enabled", "stability", "required", "provided_by", "rabbit",
+                                        "desc", "", "doc_url", ""));
+        }
+    }
+    return true;
+}
+
+bool empty_source(struct manage_call *call)
+{
+    (void) call;
+    return true;
+}
+
+void cluster_name_get(struct manage_call *call)
+{
+    manage_respond(call, 200, json_pack("{ss}", "name", UUID_TEXT(&call->web->frontd->cluster)));
+}
+
+/* --- the overview. It has the numbers of the last samples, and needs no queue's leader. --- */
+
+static bool on_connections(struct manage_call *call, const struct gateway_answer *answer)
+{
+    call->connections = answer->error == 0 ? connections_count(call, answer->body) : 0;
+    return true;
+}
+
+static json_t *exchange_types(void)
+{
+    json_t *all = json_array();
+    for (struct span rest =
+             span_of("direct fanout headers topic x-consistent-hash x-delayed-message");
+         rest.size != 0;) {
+        value_append(all, json_pack("{so sb}", "name", value_of_text(str_take(&rest, ' ')),
+                                    "enabled", true));
+    }
+    return all;
+}
+
+static void overview_respond(struct manage_call *call)
+{
+    const struct frontd *frontd = call->web->frontd;
+    LOCAL_BUF(namespaces);
+    struct stats stats = {0};
+    size_t exchanges = 0;
+    vhosts_put_all(call, &namespaces);
+    for (struct span rest = buf_span(&namespaces); rest.size != 0;) {
+        if (!vhosts_enter(call, str_take(&rest, '\n'))) {
+            return;
+        }
+        queues_add_stats(call, &stats);
+        exchanges += exchanges_count(call);
+    }
+    json_t *overview = json_pack(
+        "{ss ss ss ss ss ss so ss sb so so s{}}", "rabbitmq_version", MANAGE_RABBITMQ_VERSION,
+        "management_version", MANAGE_RABBITMQ_VERSION, "product_name", "Railgun", "product_version",
+        RAILGUN_VERSION, "erlang_version", "", "cluster_name", UUID_TEXT(&frontd->cluster), "node",
+        probes_node_name(frontd->node), "rates_mode", "basic", "disable_stats", false,
+        "exchange_types", exchange_types(), "listeners", listeners_of(frontd), "queue_totals");
+    value_set(overview, "object_totals",
+              json_pack("{so so so so}", "connections", value_of_number(call->connections),
+                        "consumers", value_of_number(stats.values[STAT_CONSUMERS]), "exchanges",
+                        value_of_number(exchanges), "queues", value_of_number(stats.queues)));
+    stats_put_lengths(&stats, json_object_get(overview, "queue_totals"));
+    stats_put_traffic(&stats, overview);
+    struct span columns = manage_param(call, "columns");
+    manage_respond(call, 200, columns.size != 0 ? value_pick(overview, columns) : overview);
+}
+
+void overview_get(struct manage_call *call)
+{
+    call->on_answer = on_connections;
+    connections_ask(call);
+    manage_then(call, overview_respond);
 }

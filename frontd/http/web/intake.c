@@ -73,10 +73,12 @@ static void take_head(struct web_client *self)
         web_refuse(self, HTTP_STATUS_UNSUPPORTED_MEDIA_TYPE, ERR_UNSUPPORTED,
                    "send the body with Content-Encoding: gzip, or without compression");
     } else if (web_find_route(self)) {
-        if ((self->now.route->flags & (WEB_PUBLIC | WEB_NO_LOGIN)) != 0) {
-            web_collect_body(call, STRANGER_BODY_BYTES_MAX, "the limit without a login");
-        } else if (!web_starts_early(self)) {
-            web_collect_body(call, call->frontd->settings->batch_bytes_max, "limits.batch");
+        bool is_stranger = (self->now.route->flags & (WEB_PUBLIC | WEB_NO_LOGIN)) != 0;
+        if (!web_starts_early(self)) { /* else the route decides how much it takes */
+            web_collect_body(call,
+                             is_stranger ? STRANGER_BODY_BYTES_MAX
+                                         : call->frontd->settings->batch_bytes_max,
+                             is_stranger ? "the limit without a login" : "limits.batch");
         }
         if (self->now.writing == WRITING_NOTHING) {
             web_admit(self);

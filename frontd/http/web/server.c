@@ -152,6 +152,11 @@ bool web_find_route(struct web_client *self)
     return false;
 }
 
+const struct web_route *web_route_of(const struct web_call *call)
+{
+    return client_of(call)->now.route;
+}
+
 /* --- OpenAPI --- */
 
 /* Append the members of the object `name` in a part's description. */

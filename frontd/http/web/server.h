@@ -14,5 +14,7 @@ struct web *web_new(struct frontd *frontd, const struct web_part *const *parts);
  * parameters, a token as their password, and any name in tls.names as Host. Errors are plain
  * text. */
 void web_serve(struct session *session, const struct web_route *routes, void *state);
+/* The item of `routes` that serves the call. */
+const struct web_route *web_route_of(const struct web_call *call);
 
 #endif

@@ -1,0 +1,264 @@
+/* bindings: lists, makes and removes bindings. A caller sees the bindings of each destination that
+ * it sees. The path may name a SOURCE, a destination (QUEUE or EXCHANGE), and PROPERTIES. */
+#include "frontd/amqp/monitor/private.h"
+
+#include "common/gateways/amqp_binding.h"
+#include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
+
+#include "frontd/session/auth.h"
+
+enum { LOOKS_MAX = 500 }; /* in one step */
+/* The cursor's stage. Its lines are a copy of the bindings of its item, a destination. */
+enum { OF_STREAMS, OF_EXCHANGES, OF_NOTHING };
+
+/* --- destinations --- */
+
+struct destination {
+    struct span native;
+    struct span gateway;
+    struct span lines;
+    bool is_exchange;
+    bool is_queue;
+    bool is_seen;
+};
+
+static struct destination of_stream(const struct manage_call *call,
+                                    const struct catalog_stream *stream)
+{
+    struct stream_spec_view spec = stream_spec_view(stream->spec);
+    return (struct destination){stream->name, spec.gateway, spec.bindings, .is_queue = spec.queue,
+                                .is_seen = auth_sees(manage_session(call), stream->name)};
+}
+
+static struct destination of_exchange(const struct manage_call *call,
+                                      const struct catalog_exchange *exchange)
+{
+    struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
+    return (struct destination){exchange->name, spec.gateway, spec.bindings, .is_exchange = true,
+                                .is_seen = auth_sees_exchange(manage_session(call), exchange)};
+}
+
+void bindings_put_stream(struct buf *spec, const struct catalog_stream *stream)
+{
+    buf_append(spec, stream->spec);
+}
+
+void bindings_put_exchange(struct buf *spec, const struct catalog_exchange *exchange)
+{
+    buf_append(spec, exchange->spec);
+}
+
+/* `data` is NULL if the path names no destination. */
+static struct span name_in_path(const struct manage_call *call)
+{
+    struct span queue = manage_param(call, "QUEUE");
+    return queue.data != NULL ? queue : exchanges_param(call, "EXCHANGE");
+}
+
+/* It is not seen if it does not exist. */
+static struct destination of_path(const struct manage_call *call)
+{
+    LOCAL_BUF(native);
+    const struct session *session = manage_session(call);
+    if (name_in_path(call).size != 0) {
+        amqp_name_encode(&native, name_in_path(call));
+    }
+    if (web_param(call->web, "QUEUE") != NULL) {
+        const struct catalog_stream *stream = session_stream(session, buf_span(&native));
+        return stream != NULL ? of_stream(call, stream) : (struct destination){0};
+    }
+    const struct catalog_exchange *exchange =
+        catalog_find_exchange(manage_catalog(call), session->namespace_, buf_span(&native));
+    return exchange != NULL ? of_exchange(call, exchange) : (struct destination){0};
+}
+
+/* --- one binding --- */
+
+/* Append `properties_key`, which tells the bindings between two objects apart. */
+static void put_properties(struct buf *out, const struct amqp_binding *binding)
+{
+    LOCAL_BUF(line);
+    value_escape(out, binding->key);
+    if (binding->arguments.size != 0) {
+        amqp_binding_put(&line, binding);
+        buf_printf(out, "~%" PRIx64, hash_bytes(buf_span(&line), 0));
+    } else if (binding->key.size == 0) {
+        buf_append_byte(out, '~');
+    }
+}
+
+/* Scripts also give the bare routing key as PROPERTIES. */
+static bool fits_path(const struct manage_call *call, const struct amqp_binding *binding)
+{
+    LOCAL_BUF(own);
+    struct span source = exchanges_param(call, "SOURCE");
+    struct span properties = manage_param(call, "PROPERTIES");
+    if (source.data != NULL && !span_equal(source, binding->source)) {
+        return false;
+    }
+    if (properties.data == NULL ||
+        (binding->arguments.size == 0 && span_equal(properties, binding->key))) {
+        return true;
+    }
+    put_properties(&own, binding);
+    return span_equal(properties, buf_span(&own));
+}
+
+static void add(struct manage_call *call, const struct amqp_binding *binding)
+{
+    LOCAL_BUF(properties);
+    if (!fits_path(call, binding) || !listing_wants(call, binding->source)) {
+        return;
+    }
+    json_t *item = json_copy(call->cursor.item);
+    put_properties(&properties, binding);
+    value_set(item, "source", value_of_text(binding->source));
+    value_set(item, "routing_key", value_of_text(binding->key));
+    value_set(item, "arguments", value_of_table(binding->arguments));
+    value_set(item, "properties_key", value_of_text(buf_span(&properties)));
+    listing_add(call, item);
+}
+
+/* --- the source --- */
+
+static void begin_destination(struct manage_call *call, struct destination destination)
+{
+    LOCAL_BUF(room);
+    struct manage_cursor *cursor = &call->cursor;
+    buf_set(&cursor->after, destination.native);
+    if (!destination.is_seen || (destination.lines.size == 0 && !destination.is_queue)) {
+        return;
+    }
+    struct amqp_declared declared =
+        amqp_declared_read(destination.native, destination.gateway, &room);
+    if (call->is_export && declared.owner.size != 0) {
+        return;
+    }
+    buf_set(&cursor->lines, destination.lines);
+    cursor->at = 0;
+    json_decref(cursor->item);
+    cursor->item = json_pack("{so so ss}", "vhost", value_of_text(buf_span(&call->vhost)),
+                             "destination", value_of_text(declared.name), "destination_type",
+                             destination.is_exchange ? "exchange" : "queue");
+    if (destination.is_queue && !call->is_export) { /* from the default exchange */
+        add(call, &(struct amqp_binding){.source = span_of(""), .key = declared.name});
+    }
+}
+
+static void begin_next_destination(struct manage_call *call)
+{
+    struct manage_cursor *cursor = &call->cursor;
+    struct catalog *catalog = manage_catalog(call);
+    struct span namespace_ = manage_session(call)->namespace_;
+    struct span after = buf_span(&cursor->after);
+    if (name_in_path(call).data != NULL) {
+        begin_destination(call, of_path(call));
+        cursor->stage = OF_NOTHING;
+        return;
+    }
+    const struct catalog_stream *stream =
+        cursor->stage == OF_STREAMS ? catalog_next_stream(catalog, namespace_, after, span_of(""))
+                                    : NULL;
+    const struct catalog_exchange *exchange =
+        cursor->stage == OF_EXCHANGES
+            ? catalog_next_exchange(catalog, namespace_, after, span_of(""))
+            : NULL;
+    if (stream != NULL) {
+        begin_destination(call, of_stream(call, stream));
+    } else if (exchange != NULL) {
+        begin_destination(call, of_exchange(call, exchange));
+    } else {
+        cursor->stage++;
+        buf_reset(&cursor->after);
+    }
+}
+
+/* Does the path ask for all bindings of a queue or an exchange that is missing? */
+static bool lacks_object(const struct manage_call *call)
+{
+    struct span source = exchanges_param(call, "SOURCE");
+    struct span destination = name_in_path(call);
+    if ((source.data != NULL) == (destination.data != NULL)) {
+        return false;
+    }
+    return web_param(call->web, "QUEUE") != NULL
+               ? !of_path(call).is_seen
+               : !exchanges_have(call, source.data != NULL ? source : destination);
+}
+
+bool bindings_source(struct manage_call *call)
+{
+    LOCAL_BUF(room);
+    struct manage_cursor *cursor = &call->cursor;
+    if (lacks_object(call)) {
+        manage_refuse_missing(call);
+        return true;
+    }
+    for (size_t looks = 0; looks < LOOKS_MAX; looks++) {
+        struct span rest = span_after(buf_span(&cursor->lines), cursor->at);
+        struct amqp_binding binding;
+        bool has_binding = amqp_binding_next(&rest, &room, &binding);
+        cursor->at = cursor->lines.size - rest.size;
+        if (has_binding) {
+            add(call, &binding);
+        } else if (cursor->stage == OF_NOTHING) {
+            return true;
+        } else {
+            begin_next_destination(call);
+        }
+    }
+    return false;
+}
+
+/* --- changes --- */
+
+static struct amqp_method method_of(const struct manage_call *call, bool binds,
+                                    const struct amqp_binding *binding)
+{
+    struct amqp_method method = {
+        .exchange = binding->source, .key = binding->key, .arguments = binding->arguments};
+    if (web_param(call->web, "QUEUE") != NULL) {
+        method.id = binds ? AMQP_QUEUE_BIND : AMQP_QUEUE_UNBIND;
+        method.queue = name_in_path(call);
+    } else {
+        method.id = binds ? AMQP_EXCHANGE_BIND : AMQP_EXCHANGE_UNBIND;
+        method.destination = name_in_path(call);
+    }
+    return method;
+}
+
+void binding_post(struct manage_call *call)
+{
+    LOCAL_BUF(arguments);
+    LOCAL_BUF(properties);
+    LOCAL_BUF(location);
+    if (!manage_check_fields(call, call->body, "", "routing_key arguments")) {
+        return;
+    }
+    const struct amqp_binding binding = {exchanges_param(call, "SOURCE"),
+                                         span_of(item_text(call->body, "routing_key")),
+                                         item_table(call->body, "arguments", &arguments)};
+    const struct amqp_method method = method_of(call, true, &binding);
+    put_properties(&properties, &binding);
+    value_escape(&location, name_in_path(call));
+    buf_append_byte(&location, '/');
+    value_escape(&location, buf_span(&properties));
+    web_add_header(call->web, "Location", buf_span(&location));
+    inner_run(call, &method, 201);
+}
+
+void binding_delete(struct manage_call *call)
+{
+    LOCAL_BUF(room);
+    struct destination destination = of_path(call);
+    struct span rest = destination.is_seen ? destination.lines : span_of("");
+    for (struct amqp_binding binding; amqp_binding_next(&rest, &room, &binding);) {
+        if (fits_path(call, &binding)) {
+            const struct amqp_method method = method_of(call, false, &binding);
+            inner_run(call, &method, 204);
+            return;
+        }
+    }
+    manage_refuse_missing(call);
+}

@@ -1,0 +1,136 @@
+/* vhosts: the caller's vhosts, and their policies. A vhost is a namespace that has a stream or an
+ * exchange, or that the caller's user belongs to or has rules for. */
+#include "frontd/amqp/monitor/private.h"
+
+#include "common/access/amqp_users.h"
+#include "common/base/err.h"
+#include "common/base/name.h"
+#include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_policy.h"
+#include "common/gateways/amqp_queue.h"
+
+#include "frontd/rgp/handle.h"
+#include "frontd/session/auth.h"
+#include "frontd/session/namespace_choice.h"
+
+void vhosts_put_all(struct manage_call *call, struct buf *namespaces)
+{
+    const struct session *session = manage_session(call);
+    const Railgun__User *user =
+        users_find(catalog_users(manage_catalog(call)), span_or_empty(session->who.user));
+    if (user != NULL && !manage_has(call, ACCESS_OPERATE)) {
+        amqp_user_put_namespaces(user, namespaces);
+        return;
+    }
+    size_t count = 0;
+    struct list_item_view *all = namespaces_find(session, &count);
+    buf_printf(namespaces, "%s\n", buf_text(&call->home));
+    for (const struct list_item_view *use = all; use < all + count; use++) {
+        if ((use->streams + use->exchanges != 0 || use->hides_streams) &&
+            !span_equal(use->name, buf_span(&call->home))) {
+            buf_append(namespaces, use->name);
+            buf_append_byte(namespaces, '\n');
+        }
+    }
+    mem_free(all);
+}
+
+/* "/" always leads to the caller's own namespace, but other callers would misunderstand that name
+ * for any namespace but the default one. */
+void vhosts_put_name(const struct manage_call *call, struct span namespace_, struct buf *out)
+{
+    if (span_is(namespace_, NAME_NAMESPACE) && span_equal(namespace_, buf_span(&call->home))) {
+        buf_append_text(out, "/");
+    } else {
+        amqp_name_decode(out, namespace_, span_of(""));
+    }
+}
+
+bool vhosts_enter(struct manage_call *call, struct span namespace_)
+{
+    struct session *session = manage_session(call);
+    LOCAL_BUF(name);
+    buf_set(&name, namespace_);
+    int error = span_equal(namespace_, session->namespace_)
+                    ? 0
+                    : auth_choose_namespace(session, buf_text(&name));
+    if (error != 0) {
+        manage_refuse(call, error == ERR_QUOTA ? 503 : 401, "cannot use the namespace %s: %s",
+                      buf_text(&name), err_text(error));
+        return false;
+    }
+    buf_reset(&call->vhost);
+    vhosts_put_name(call, buf_span(&name), &call->vhost);
+    return true;
+}
+
+bool vhost_exists(const struct manage_call *call)
+{
+    struct span namespace_ = manage_session(call)->namespace_;
+    const struct span all = span_of("");
+    return !manage_has(call, ACCESS_OPERATE) || span_equal(namespace_, buf_span(&call->home)) ||
+           catalog_next_stream(manage_catalog(call), namespace_, all, all) != NULL ||
+           catalog_next_exchange(manage_catalog(call), namespace_, all, all) != NULL;
+}
+
+struct span vhost_settings(const struct manage_call *call)
+{
+    const struct catalog_stream *relay =
+        session_stream(manage_session(call), span_of(AMQP_RELAY_STREAM));
+    struct span gateway = relay != NULL ? stream_spec_view(relay->spec).gateway : span_of("");
+    return amqp_relay_is_marked(gateway) ? gateway : span_of("");
+}
+
+bool vhosts_source(struct manage_call *call)
+{
+    struct stats stats = {0};
+    const char *type = amqp_default_type_is_quorum(vhost_settings(call)) ? "quorum" : "classic";
+    if (!listing_wants(call, buf_span(&call->vhost))) {
+        return true;
+    }
+    json_t *item =
+        json_pack("{so ss s[] ss sb s{ss s[] ss}}", "name", value_of_text(buf_span(&call->vhost)),
+                  "description", "", "tags", "default_queue_type", type, "tracing", false,
+                  "metadata", "description", "", "tags", "default_queue_type", type);
+    if (listing_needs(call, "message")) {
+        queues_add_stats(call, &stats);
+        stats_put_lengths(&stats, item);
+        stats_put_traffic(&stats, item);
+    }
+    listing_add(call, item);
+    return true;
+}
+
+/* --- policies --- */
+
+json_t *vhost_put_policy(const struct manage_call *call, const struct amqp_declared *object,
+                         json_t *item)
+{
+    LOCAL_BUF(room);
+    struct amqp_policy policy = amqp_policy_of(
+        listing_needs(call, "policy") ? vhost_settings(call) : span_of(""), object, &room);
+    if (policy.name.size != 0) {
+        value_set(item, "policy", value_of_text(policy.name));
+    }
+    return value_of_table(policy.definition);
+}
+
+bool policies_source(struct manage_call *call)
+{
+    LOCAL_BUF(room);
+    struct span rest = auth_sees(manage_session(call), span_of(AMQP_RELAY_STREAM))
+                           ? vhost_settings(call)
+                           : span_of("");
+    for (struct amqp_policy policy; amqp_policy_next(&rest, &room, &policy);) {
+        if (listing_wants(call, policy.name)) {
+            listing_add(call, json_pack("{so so so so so sI}", "vhost",
+                                        value_of_text(buf_span(&call->vhost)), "name",
+                                        value_of_text(policy.name), "pattern",
+                                        value_of_text(policy.pattern), "apply-to",
+                                        value_of_text(policy.apply_to), "definition",
+                                        value_of_table(policy.definition), "priority",
+                                        (json_int_t) policy.priority));
+        }
+    }
+    return true;
+}
