@@ -113,7 +113,10 @@ def test_clients_show_why_they_are_refused(node: Node) -> None:
     assert "Broker: Message size too large" in kcat_fails(
         node, "-P", "-t", "no", *large, stdin="x" * 1100000
     )
-    assert "Invalid topic" in kcat_fails(node, "-P", "-t", "two words")
+    assert "Broker: Invalid topic" in kcat(node, "-L", "-t", "two words")
+    # If that answer arrives before kcat has read its input, librdkafka calls the topic unknown.
+    refusal = kcat_fails(node, "-P", "-t", "two words")
+    assert "Broker: Invalid topic" in refusal or "Local: Unknown topic" in refusal, refusal
     assert "Unknown topic" in kcat_fails(node, "-C", "-t", "absent", "-e")
     assert "absent" not in node.adminctl("stream", "ls") and not stored(node, "no")
     other = [*login("x", mechanism="OAUTHBEARER"), "-Xenable.sasl.oauthbearer.unsecure.jwt=true"]
