@@ -6,28 +6,39 @@
 #include "common/base/name.h"
 #include "common/base/str.h"
 
-/* Empty if the rule names none. A rule that cannot be read belongs to the user's own namespace. */
-static struct span namespace_of(const char *text)
+/* Read a rule. A rule that cannot be read names no namespace. */
+static struct rule rule_of(const char *text)
 {
     struct rule rule;
-    return rule_read(span_of(text), &rule) == NULL ? rule.namespace_ : span_of("");
+    return rule_read(span_of(text), &rule) == NULL ? rule : (struct rule){0};
 }
 
-bool guest_rules_exist(char *const *texts, size_t count)
+enum { ALLOWS = 1, DENIES = 2 };
+
+/* Does a rule of these kinds name the namespace? NULL stands for any namespace. */
+static bool has_rule(char *const *texts, size_t count, unsigned kinds,
+                     const struct span *namespace_)
 {
     for (size_t i = 0; i < count; i++) {
-        if (namespace_of(texts[i]).size != 0) {
+        struct rule rule = rule_of(texts[i]);
+        if (rule.namespace_.size != 0 && (kinds & (rule.is_deny ? DENIES : ALLOWS)) != 0 &&
+            (namespace_ == NULL || span_equal(rule.namespace_, *namespace_))) {
             return true;
         }
     }
     return false;
 }
 
+bool guest_rules_exist(char *const *texts, size_t count)
+{
+    return has_rule(texts, count, ALLOWS | DENIES, NULL);
+}
+
 Railgun__User guest_rules_pick(const Railgun__User *user, struct span namespace_, struct buf *room)
 {
     Railgun__User copy = *user;
     for (size_t i = 0; i < user->n_rules; i++) {
-        if (span_equal(namespace_of(user->rules[i]), namespace_)) {
+        if (span_equal(rule_of(user->rules[i]).namespace_, namespace_)) {
             buf_append(room, span_make(&user->rules[i], sizeof(char *)));
         }
     }
@@ -38,26 +49,12 @@ Railgun__User guest_rules_pick(const Railgun__User *user, struct span namespace_
 
 bool guest_rules_admit(const Railgun__User *user, struct span namespace_)
 {
-    for (size_t i = 0; namespace_.size != 0 && i < user->n_rules; i++) {
-        struct rule rule;
-        if (rule_read(span_of(user->rules[i]), &rule) == NULL && !rule.is_deny &&
-            span_equal(rule.namespace_, namespace_)) {
-            return true;
-        }
-    }
-    return false;
+    return has_rule(user->rules, user->n_rules, ALLOWS, &namespace_);
 }
 
 bool guest_rules_have_deny(const Railgun__User *user)
 {
-    for (size_t i = 0; i < user->n_rules; i++) {
-        struct rule rule;
-        if (rule_read(span_of(user->rules[i]), &rule) == NULL && rule.is_deny &&
-            rule.namespace_.size != 0) {
-            return true;
-        }
-    }
-    return false;
+    return has_rule(user->rules, user->n_rules, DENIES, NULL);
 }
 
 struct rights rights_in_namespace(const struct users *users, const Railgun__User *user,

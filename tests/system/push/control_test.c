@@ -55,6 +55,16 @@ TEST_WITH(site, a_push_and_an_ordinary_group_never_become_each_other)
     ck_assert(!site_has_request(site));
 }
 
+TEST_WITH(site, a_push_has_the_rights_of_its_maker_in_the_namespace_of_its_stream)
+{
+    RUN("$A -N away user add guest --role read --rule 'allow ensure,sub default/stream:orders' "
+        "> $D/guest; as guest -N default push ensure orders shop --url $URL; $A pub orders one");
+    TAKE(1, 2, 1);
+    site_answer(site, "200", "");
+    RUN("$A user set guest --role read --rule 'allow ensure default/stream:orders'");
+    WAIT_INFO("\"denied\"");
+}
+
 TEST_WITH(site, a_push_reads_only_what_its_maker_may_read_now)
 {
     RUN("add() { name=$1; shift; $A user add $name \"$@\" > $D/$name; }; add blind --role admin; "
