@@ -30,6 +30,7 @@ struct socket {
     uint64_t since_ms; /* when the first byte of `input` came */
     struct buf token;  /* these two are from the HTTP request, for a Hello without them */
     struct buf namespace_;
+    bool is_confined; /* the token is from a ticket that holds only in that namespace */
 };
 
 /* --- output --- */
@@ -103,34 +104,42 @@ static void socket_last(void *ud, int error, const char *detail)
 
 /* --- input --- */
 
-/* If the frame is a Hello, write it to `out` with what the HTTP request has said. */
-static void complete_hello(const struct socket *self, struct span frame, struct buf *out)
+/* If the frame is a Hello, write it to `out` with what the HTTP request has said. Returns false if
+ * the Hello would use a ticket outside its namespace. */
+static bool complete_hello(const struct socket *self, struct span frame, struct buf *out)
 {
     struct frame_view view;
     LOCAL_SECRET(hello);
     if (frame_parse(frame, &view) != 0 || view.field != BODY(HELLO)) {
-        return;
+        return true;
     }
-    if (hello_view(view.body).namespace_.data == NULL) {
+    struct hello_view own = hello_view(view.body);
+    if (own.namespace_.data == NULL) {
         pb_append_bytes(&hello, HELLO__NAMESPACE, buf_span(&self->namespace_));
     }
-    if (self->token.size != 0 && hello_view(view.body).auth.data == NULL) {
+    if (self->token.size != 0 && own.auth.data == NULL) {
         struct span token = buf_span(&self->token);
+        if (self->is_confined && own.namespace_.data != NULL &&
+            !span_equal(own.namespace_, buf_span(&self->namespace_))) {
+            return false;
+        }
         gateway_put_hello(&hello, span_of(""), &token);
     }
     buf_append(&hello, view.body);
     frame_append(out, view.channel, view.corr, view.field, buf_span(&hello));
     buf_consume(out, FRAME_PREFIX_SIZE);
+    return true;
 }
 
 /* Return values: see conn_events.on_frame. */
 static int pass_frame(struct socket *self, struct span frame)
 {
     LOCAL_SECRET(hello);
-    if (conn_state(self->session->conn) == CONN_CONNECTED) {
-        complete_hello(self, frame, &hello);
-        frame = hello.size != 0 ? buf_span(&hello) : frame;
+    if (conn_state(self->session->conn) == CONN_CONNECTED && !complete_hello(self, frame, &hello)) {
+        conn_fail(self->session->conn, ERR_AUTH_FAILED, API_TICKET_IS_CONFINED);
+        return ERR_AUTH_FAILED;
     }
+    frame = hello.size != 0 ? buf_span(&hello) : frame;
     struct payload *copy = payload_new(frame.size);
     int result = ERR_OVERLOADED;
     if (copy != NULL) {
@@ -273,6 +282,8 @@ static void upgrade(struct web_call *call)
     self->codec = websocket_new(false);
     buf_append(&self->token, call->token);
     buf_append_text(&self->namespace_, or_empty(namespace_));
+    self->is_confined =
+        web_param(call, "ticket") != NULL && api_ticket_is_confined(call->frontd, call->token);
     if (web_upgrade(call, &protocol, &outlet, self) == NULL) {
         socket_closed(self);
     }

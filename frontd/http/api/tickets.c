@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hex.h"
@@ -28,6 +29,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
+#include "frontd/catalog/catalog.h"
 #include "frontd/topics/neighbours/neighbours.h"
 
 WEB_FILE(tickets_openapi, "frontd/http/api/tickets.json");
@@ -224,16 +226,32 @@ void api_tickets_on_ask(struct frontd *frontd, const struct bus_message *message
     }
 }
 
+bool api_ticket_is_confined(const struct frontd *frontd, struct span token)
+{
+    const Railgun__UserToken *found = NULL;
+    struct span id;
+    if (token_id(token, &id) != 0) {
+        return false; /* a program on this machine has made the ticket without a token */
+    }
+    const Railgun__User *user =
+        users_find_token(catalog_users(frontd->catalog), id, clock_real_us(), &found);
+    return user == NULL || (user_verbs(user) & ACCESS_OPERATE) == 0;
+}
+
 static void conclude(struct web_call *call, bool is_valid, struct span token)
 {
     char *ticket = mem_strdup(web_param(call, "ticket")); /* web_redeemed moves the parameters */
-    struct span rest = span_of(ticket);
-    (void) str_take(&rest, '.');
-    (void) str_take(&rest, '.');
-    if (is_valid) {
-        web_redeemed(call, token, rest);
-    } else {
+    const char *wanted = web_param(call, "namespace");
+    struct span namespace_ = span_of(ticket);
+    (void) str_take(&namespace_, '.');
+    (void) str_take(&namespace_, '.');
+    if (!is_valid) {
         web_fail(call, ERR_AUTH_FAILED, "the ticket is wrong, used or expired");
+    } else if (wanted != NULL && !span_is(namespace_, wanted) &&
+               api_ticket_is_confined(call->frontd, token)) {
+        web_fail(call, ERR_AUTH_FAILED, API_TICKET_IS_CONFINED);
+    } else {
+        web_redeemed(call, token, namespace_);
     }
     mem_free(ticket);
 }

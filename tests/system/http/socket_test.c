@@ -187,6 +187,39 @@ TEST(a_ticket_stands_for_its_user_once_at_every_frontd_of_the_node)
     EXPECT(&page, path, NULL, 401, "AUTH_FAILED");
 }
 
+TEST(a_ticket_holds_only_in_the_namespace_in_which_it_was_made)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct caller owner CLOSED_BY(caller_release) = caller_of(node, NODE_FRONTD);
+    struct caller page CLOSED_BY(caller_release) = caller_of(node, NODE_FRONTD);
+    char ticket[512];
+    char path[1024];
+    caller_become(&owner, node,
+                  "page --namespace home --role read --rule 'allow sub away/stream:a'");
+    static const struct {
+        const char *namespace_;
+        int status;
+        const char *words;
+    } rows[] = {{"away", 404, "NOT_FOUND"}, {"home", 401, "another"}, {"", 401, "another"}};
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        EXPECT(&owner, "tickets?namespace=away", "", 200, "ticket");
+        caller_text(&owner, "ticket", 0, ticket);
+        (void) snprintf(path, sizeof(path), "streams/a/records?namespace=%s&ticket=%s",
+                        rows[i].namespace_, ticket);
+        EXPECT(&page, path, NULL, rows[i].status, rows[i].words);
+    }
+    for (int is_home = 0; is_home < 2; is_home++) {
+        struct process bridge CLOSED_BY(process_release) = {0};
+        EXPECT(&owner, "tickets?namespace=away", "", 200, "ticket");
+        caller_text(&owner, "ticket", 0, ticket);
+        (void) snprintf(path, sizeof(path), "?ticket=%s", ticket);
+        through(node, bridge_start(&bridge, node, path, NULL),
+                is_home ? "{ $W -N home auth whoami || true; } 2>&1 | grep 'another namespace'"
+                        : "$W -N away auth whoami",
+                OK);
+    }
+}
+
 TEST(a_ticket_keeps_its_namespace_in_urls_of_any_length)
 {
     /* glibc then overwrites all memory that is freed */
