@@ -445,21 +445,33 @@ int auth_greet(struct session *session, const Railgun__Hello *hello, const char 
     return result;
 }
 
-int auth_choose_namespace(struct session *session, const char *namespace_)
+/* Returns false if the session may not use this other namespace. */
+static bool change_namespace(struct session *session, const char *namespace_)
 {
-    struct frontd *frontd = session->frontd;
     const Railgun__User *user =
-        users_find(catalog_users(frontd->catalog), span_of_field(session->who.user));
+        users_find(catalog_users(session->frontd->catalog), span_of_field(session->who.user));
     if ((session->who.verbs & ACCESS_OPERATE) != 0) {
         session_set_namespace(session, namespace_);
-        return 0;
+        return true;
     }
     if (user == NULL || !guest_rules_admit(user, span_of(namespace_))) {
-        return ERR_DENIED;
+        return false;
     }
     session_set_namespace(session, namespace_);
     take_rights(session, user);
-    return quotas_enter(frontd->quotas, session);
+    return true;
+}
+
+int auth_choose_namespace(struct session *session, const char *namespace_)
+{
+    if (namespace_[0] != '\0' && !span_is(session->namespace_, namespace_) &&
+        !change_namespace(session, namespace_)) {
+        return ERR_DENIED;
+    }
+    quotas_leave(session);
+    int error = quotas_enter(session->frontd->quotas, session);
+    (void) quotas_publish_window(session); /* the session keeps the result */
+    return error;
 }
 
 static bool is_same_client(const struct identity *who, const struct credential *credential)

@@ -4,9 +4,10 @@
 
 struct session;
 
-/* Move a session that has done nothing yet to this namespace, with its user's rights there. Returns
- * 0, ERR_DENIED, or ERR_QUOTA if the namespace has as many connections as its quota allows. After
- * an error, the caller must close the connection. */
+/* Move a session that has done nothing yet to this namespace, with its user's rights there. An
+ * empty name stands for the user's own namespace. Call quotas_defer before the login. Returns 0,
+ * ERR_DENIED, or ERR_QUOTA if the namespace has as many connections as its quota allows. After an
+ * error, the caller must close the connection. */
 int auth_choose_namespace(struct session *session, const char *namespace_);
 
 #endif

@@ -25,6 +25,7 @@ struct quotas {
     struct frontd *frontd;
     uint64_t serial; /* of the users that quotas_catalog_changed has seen */
     struct hash *by_namespace;
+    struct quota *deferred;   /* of no namespace, so without limits: see quotas_defer */
     struct wheel_timer timer; /* runs while frames wait */
 };
 
@@ -35,11 +36,21 @@ static void quotas_retry(struct wheel_timer *timer, void *ud)
     conn_set_retry(self->frontd->conns);
 }
 
+static struct quota *quota_new(struct quotas *of, struct span namespace_)
+{
+    struct quota *self = mem_new(sizeof(*self) + namespace_.size + 1);
+    self->of = of;
+    span_copy((uint8_t *) self->namespace_, namespace_);
+    return self;
+}
+
 struct quotas *quotas_new(struct frontd *frontd)
 {
     struct quotas *self = OWNER_NEW(frontd->owner, struct quotas);
     self->frontd = frontd;
     self->by_namespace = owner_hash(frontd->owner, mem_free);
+    self->deferred = quota_new(self, span_of(""));
+    owner_on_end(frontd->owner, mem_free, self->deferred);
     owner_timer(frontd->owner, &self->timer, quotas_retry, self);
     return self;
 }
@@ -57,15 +68,16 @@ static const Railgun__Quota *quota_limits(struct quota *self)
 
 void quotas_rights_changed(struct quotas *self, struct session *session)
 {
+    if (session->quota == self->deferred) {
+        return;
+    }
     quotas_leave(session);
     if (session->who.user == NULL || (session->who.verbs & ACCESS_OPERATE) != 0) {
         return;
     }
     struct quota *quota = hash_get(self->by_namespace, session->namespace_);
     if (quota == NULL) {
-        quota = mem_new(sizeof(*quota) + session->namespace_.size + 1);
-        quota->of = self;
-        memcpy(quota->namespace_, session->namespace_.data, session->namespace_.size);
+        quota = quota_new(self, session->namespace_);
         /* the key was not in the table */
         (void) hash_put(self->by_namespace, span_of(quota->namespace_), quota);
     }
@@ -92,6 +104,13 @@ void quotas_leave(struct session *session)
         session->quota->connections--;
         session->quota = NULL;
     }
+}
+
+void quotas_defer(struct quotas *self, struct session *session)
+{
+    quotas_leave(session);
+    session->quota = self->deferred;
+    session->quota->connections++;
 }
 
 bool quotas_allow_viewer(const struct session *session)

@@ -16,6 +16,9 @@ struct quotas *quotas_new(struct frontd *frontd);
  * too many connections, or no room for this viewer. */
 int quotas_enter(struct quotas *self, struct session *session);
 void quotas_leave(struct session *session);
+/* Call it before the login of a client that names its namespace only later. The client counts for
+ * no quota until quotas_leave. */
+void quotas_defer(struct quotas *self, struct session *session);
 /* The client may have become an operator, or ceased to be one. It stays, even above the quota. */
 void quotas_rights_changed(struct quotas *self, struct session *session);
 /* May this session wait for messages over HTTP? The last quarter of the connections may not. */

@@ -120,6 +120,15 @@ def test_a_user_has_the_vhost_of_its_namespace_with_its_quota(node: Node) -> Non
     assert "quota" in first.refusal("queue_declare", "third")[1]
 
 
+def test_a_connection_counts_only_for_the_quota_of_its_vhost(node: Node) -> None:
+    token = token_of(node, "commuter", "--namespace=home", "--rule=allow ensure work/stream:a")
+    node.adminctl("quota", "set", "home", "--connections=1")
+    at_home = Link(node, token)
+    assert is_turned_away(530, node, token)
+    assert Link(node, token, virtual_host="work").may("queue_declare", "a")
+    assert at_home.connection.is_open
+
+
 def test_a_consumer_ends_only_with_its_right_and_a_connection_with_its_login(node: Node) -> None:
     owner, rules = Link(node), ["allow consume stream:kept@queue", "allow consume stream:lost"]
     user(node, "worker", *rules)

@@ -11,6 +11,7 @@
 #include "frontd/login/passwords.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/namespace_choice.h"
+#include "frontd/session/quotas.h"
 
 #define PROTOCOL_HEADER span_make("AMQP\0\0\x09\x01", 8)
 #define GUEST           "guest"
@@ -99,8 +100,7 @@ static void hello_answered(struct gateway_call *call, void *note,
         amqp_close(self, AMQP_ACCESS_REFUSED, 0, buf_text(&text));
     } else {
         gateway_error_text(&text, answer->error, answer->detail);
-        amqp_close(self, answer->error == ERR_QUOTA ? AMQP_NOT_ALLOWED : AMQP_CONNECTION_FORCED, 0,
-                   buf_text(&text));
+        amqp_close(self, AMQP_CONNECTION_FORCED, 0, buf_text(&text));
     }
 }
 
@@ -139,6 +139,7 @@ static void log_in(struct amqp_client *self, const struct amqp_method *method)
                     !passwords_offer(session, name, password);
     self->login = mem_text(name.data, name.size);
     self->stage = AMQP_LOGS_IN;
+    quotas_defer(session->frontd->quotas, session);
     self->call.on_answer = hello_answered;
     gateway_put_hello(&hello, title.size != 0 ? title : product, is_token ? &password : NULL);
     VIEW_WRITE(&hello, hello, .drops_copies = true);
@@ -199,8 +200,7 @@ static void open_vhost(struct amqp_client *self, struct span vhost)
     if (vhost.size != 0 && !span_is(vhost, "/")) {
         amqp_name_encode(&namespace_, vhost);
     }
-    bool is_other = namespace_.size != 0 && !span_equal(buf_span(&namespace_), session->namespace_);
-    int error = is_other ? auth_choose_namespace(session, buf_text(&namespace_)) : 0;
+    int error = auth_choose_namespace(session, buf_text(&namespace_));
     if (error != 0) {
         const char *text =
             STR_FORMAT(660, "access to vhost '%s' refused for user '%s'%s", self->vhost,
