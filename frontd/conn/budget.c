@@ -9,7 +9,11 @@
 
 #include "frontd/conn/private.h"
 
-enum { SMALL_BYTES = 64 << 10, LOOK_MS = 100 };
+enum {
+    SMALL_BYTES = 64 << 10,
+    LOOK_MS = 100,
+    OVERDRAFT_BYTES = 32 << 20, /* by about so much, blocked connections can exceed the limit */
+};
 
 /* The memory that the stalled senders hold or have reserved. */
 struct stalled {
@@ -20,7 +24,9 @@ struct stalled {
 
 static struct conn *first_waiting(struct conn_set *set)
 {
-    return LIST_PEEK(&set->budget.waiting, struct conn, claim.link);
+    struct conn_budget *budget = &set->budget;
+    return LIST_PEEK(list_is_empty(&budget->waiting) ? &budget->deferred : &budget->waiting,
+                     struct conn, claim.link);
 }
 
 static bool is_plentiful(const struct conn_set *set)
@@ -33,7 +39,7 @@ static uint64_t held_bytes(const struct conn_claim *claim)
     return max_u64(claim->arrived, claim->reserved);
 }
 
-/* Update the connection's part of the two sums. */
+/* Update the connection's part of the sums. */
 static void count(struct conn *self)
 {
     struct conn_budget *budget = &self->set->budget;
@@ -41,6 +47,12 @@ static void count(struct conn *self)
     uint64_t promised = held_bytes(claim) - claim->arrived;
     uint64_t unread = self->pending[0].bytes.size + self->pending[1].bytes.size;
     uint64_t stuck = claim->is_waiting ? held_bytes(claim) + unread : 0;
+    uint64_t input = claim->is_used ? self->inbound_bytes : 0;
+    uint64_t blocked = claim->is_blocked && !claim->is_waiting ? input + promised : 0;
+    budget->input_bytes += input - claim->input_bytes;
+    budget->blocked_bytes += blocked - claim->blocked_bytes;
+    claim->input_bytes = input;
+    claim->blocked_bytes = blocked;
     budget->promised_bytes += promised - claim->promised_bytes;
     budget->stuck_bytes += stuck - claim->stuck_bytes;
     claim->promised_bytes = promised;
@@ -63,13 +75,18 @@ static bool fits(const struct conn *self, const struct stalled *without)
            set->options.inbound_total_bytes_max + without->bytes;
 }
 
-/* Not while much memory will become free by itself. */
-static bool allows_overdraft(const struct conn_set *set, const struct stalled *without)
+/* Not while much memory will become free by itself. The blocked memory that is left out has a
+ * limit, because some messages turn out to be blocked only when they have been read. */
+static bool allows_overdraft(const struct conn *self, const struct stalled *without)
 {
+    const struct conn_set *set = self->set;
     const struct conn_budget *budget = &set->budget;
+    uint64_t bytes_max = set->options.inbound_total_bytes_max;
+    uint64_t blocked =
+        self->claim.is_blocked ? 0 : min_u64(budget->blocked_bytes, bytes_max + OVERDRAFT_BYTES);
     return (budget->overdrawn == NULL || without->has_overdraft) &&
            set->inbound_bytes + budget->promised_bytes <=
-               set->options.inbound_total_bytes_max / 2 + budget->stuck_bytes + without->bytes;
+               bytes_max / 2 + budget->stuck_bytes + blocked + without->bytes;
 }
 
 static void begin_reading(struct conn *self)
@@ -79,15 +96,22 @@ static void begin_reading(struct conn *self)
     list_move_back(&self->set->budget.reading, &self->claim.link);
 }
 
+static void queue_up(struct conn *self)
+{
+    struct conn_budget *budget = &self->set->budget;
+    list_move_back(self->claim.is_blocked ? &budget->deferred : &budget->waiting,
+                   &self->claim.link);
+}
+
 static void begin_waiting(struct conn *self)
 {
     struct conn_set *set = self->set;
-    if (list_is_empty(&set->budget.waiting)) {
+    if (first_waiting(set) == NULL) {
         loop_timer_start(set->loop, &set->budget.timer, set->options.frame_grace_ms);
     }
     self->claim.is_waiting = true;
     self->claim.waits_since_ms = conn_now_ms(self);
-    list_move_back(&set->budget.waiting, &self->claim.link);
+    queue_up(self);
 }
 
 /* Let the first waiting connections read on, as far as the memory allows. */
@@ -98,7 +122,7 @@ static void admit(struct conn_set *set)
     for (struct conn *conn; (conn = first_waiting(set)) != NULL;) {
         if (fits(conn, &nobody)) {
             conn->claim.reserved = wanted_bytes(&conn->claim);
-        } else if (allows_overdraft(set, &nobody)) {
+        } else if (allows_overdraft(conn, &nobody)) {
             conn->claim.reserved = conn->claim.size;
             budget->overdrawn = conn;
             budget->overdrawn_from = conn->claim.arrived;
@@ -151,6 +175,10 @@ static void note_progress(struct conn *self, uint64_t arrived, uint64_t size)
 bool budget_ask(struct conn *conn, uint64_t arrived, uint64_t size)
 {
     struct conn_claim *claim = &conn->claim;
+    if (!claim->is_used) {
+        claim->is_used = true;
+        count(conn);
+    }
     /* a stranger's protocol allows only little, and a stranger must not hold up the line */
     if (size <= SMALL_BYTES || conn->sm.state == CONN_CONNECTED || !conn_takes_frames(conn)) {
         if (list_is_linked(&claim->link)) {
@@ -170,6 +198,23 @@ bool budget_ask(struct conn *conn, uint64_t arrived, uint64_t size)
     }
     budget_update(conn);
     return !claim->is_waiting;
+}
+
+void budget_set_blocked(struct conn *conn, bool is_blocked)
+{
+    struct conn_budget *budget = &conn->set->budget;
+    struct conn_claim *claim = &conn->claim;
+    if (claim->is_blocked == is_blocked) {
+        return;
+    }
+    claim->is_blocked = is_blocked;
+    if (claim->is_waiting) {
+        queue_up(conn);
+    } else if (is_blocked && budget->overdrawn == conn) { /* its next budget_ask may queue it up */
+        budget->overdrawn = NULL;
+        claim->reserved = 0;
+    }
+    budget_update(conn);
 }
 
 uint64_t budget_waits_since_ms(const struct conn *conn)
@@ -213,7 +258,7 @@ void budget_look(struct wheel_timer *timer, void *ud)
     }
     loop_timer_start(set->loop, timer, LOOK_MS);
     struct stalled stalled = find_stalled(set);
-    if (stalled.largest != NULL && (fits(first, &stalled) || allows_overdraft(set, &stalled))) {
+    if (stalled.largest != NULL && (fits(first, &stalled) || allows_overdraft(first, &stalled))) {
         log_warn(
             "a client has stalled within a message or a transaction, and others need the memory",
             "bytes=%" PRIu64 " limit=limits.inbound_total action=\"it is disconnected\"",

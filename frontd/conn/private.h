@@ -15,8 +15,11 @@ enum { CONN_FRAME_RATE_MIN = 1024 }; /* lowest rate of unfinished input, in byte
 
 /* See budget.h. */
 struct conn_budget {
-    struct list reading; /* the connections with much unfinished input are in one of these two */
+    struct list reading; /* the connections with much unfinished input are in one of these three */
     struct list waiting;
+    struct list deferred;     /* those that wait, and are blocked */
+    uint64_t input_bytes;     /* the part of inbound_bytes whose connections use the budget */
+    uint64_t blocked_bytes;   /* what the other blocked connections hold or have reserved */
     uint64_t promised_bytes;  /* reserved, and not yet arrived */
     uint64_t stuck_bytes;     /* what the waiting connections hold or have reserved */
     struct conn *overdrawn;   /* may be NULL */
@@ -27,11 +30,15 @@ struct conn_budget {
 /* The part of one connection in that budget. */
 struct conn_claim {
     struct list link;
+    bool is_used; /* the protocol calls budget_ask */
     bool is_waiting;
+    bool is_blocked;  /* see budget_set_blocked */
     uint64_t arrived; /* these two as in budget_ask */
     uint64_t size;
     uint64_t reserved;       /* the unfinished input may grow to this size */
-    uint64_t promised_bytes; /* these two are counted in the budget's sums */
+    uint64_t promised_bytes; /* these four are counted in the budget's sums */
+    uint64_t input_bytes;
+    uint64_t blocked_bytes;
     uint64_t stuck_bytes;
     uint64_t waits_since_ms;
     uint64_t due_ms; /* without more input, the sender then counts as stalled */

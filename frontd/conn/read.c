@@ -41,12 +41,21 @@ static uint32_t conn_frame_max(const struct conn *self)
                                             : self->set->options.frame_bytes_max;
 }
 
+/* Would so much more input exceed the limit? A connection that cannot wait for memory must not be
+ * refused because of those that do, so their input does not count for it. */
+static bool conn_lacks_memory(const struct conn *self, uint64_t more)
+{
+    const struct conn_set *set = self->set;
+    uint64_t counted = set->inbound_bytes - (self->claim.is_used ? 0 : set->budget.input_bytes);
+    return counted + more > set->options.inbound_total_bytes_max;
+}
+
 bool conn_keep_input(struct conn *self, uint64_t bytes)
 {
     bool is_more = bytes > self->protocol_bytes;
     self->protocol_bytes = conn_takes_frames(self) ? bytes : 0;
     conn_account(self);
-    return !is_more || self->set->inbound_bytes <= self->set->options.inbound_total_bytes_max;
+    return !is_more || !conn_lacks_memory(self, 0);
 }
 
 /* Every HTTP method begins with three capitals. As the length of a first frame, they are far over
@@ -167,7 +176,7 @@ static void conn_keep_partial(struct conn *self, struct span start)
 {
     size_t total = partial_total(start);
     size_t capacity = partial_capacity(start.size, total);
-    if (self->set->inbound_bytes + capacity > self->set->options.inbound_total_bytes_max) {
+    if (conn_lacks_memory(self, capacity)) {
         conn_fail(self, ERR_OVERLOADED, "too much is being received at once");
         return;
     }

@@ -91,6 +91,7 @@ struct conn_set *conn_set_new(struct loop *loop, const struct conn_options *opti
     list_init(&self->strangers);
     list_init(&self->budget.reading);
     list_init(&self->budget.waiting);
+    list_init(&self->budget.deferred);
     wheel_timer_init(&self->budget.timer, budget_look, self);
     wheel_timer_init(&self->handshake_timer, conn_set_shake, self);
     wheel_timer_init(&self->resume_timer, set_resume_fire, self);

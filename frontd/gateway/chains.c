@@ -27,6 +27,12 @@ struct producer {
 /* A stream always uses the same pool. Otherwise each would come to know the producers of all. */
 struct chain_producers {
     struct buf pools[POOLS];
+    struct hash *troubled; /* struct troubled, by the stream's ID */
+};
+
+struct troubled {
+    struct uuid stream_id;
+    uint64_t waiting_chains;
 };
 
 struct chain {
@@ -73,8 +79,29 @@ static void begin_epoch(struct chain *self)
     }
 }
 
+static void set_waits(struct chain *self, bool waits)
+{
+    struct hash *all = self->of->producers->troubled;
+    if (self->waits == waits) {
+        return;
+    }
+    self->waits = waits;
+    struct troubled *troubled = hash_get(all, uuid_span(&self->stream_id));
+    if (troubled == NULL) {
+        troubled = MEM_NEW(struct troubled);
+        troubled->stream_id = self->stream_id;
+        (void) hash_put(all, uuid_span(&troubled->stream_id), troubled); /* the key is new */
+    }
+    if (waits) {
+        troubled->waiting_chains++;
+    } else if (--troubled->waiting_chains == 0) {
+        mem_free(hash_remove(all, uuid_span(&self->stream_id)));
+    }
+}
+
 static void chain_free(struct chain *self)
 {
+    set_waits(self, false);
     (void) hash_remove(self->of->by_stream, uuid_span(&self->stream_id)); /* returns `self` */
     gateway_call_end(&self->call);
     list_remove(&self->of_ready);
@@ -107,7 +134,7 @@ static void recover(struct chain *self)
     }
     self->has_failure = false;
     self->trouble = answer.error;
-    self->waits = !is_gone && first->refusal == REFUSAL_WAITS;
+    set_waits(self, !is_gone && first->refusal == REFUSAL_WAITS);
     self->credit = 1;
     /* If the stream ends, the catalogue will soon show what takes its place. */
     if (!is_gone && first->refusal != REFUSAL_WAITS && first->refusal != REFUSAL_GONE) {
@@ -134,6 +161,7 @@ static void chain_answered(struct gateway_call *call, void *note,
     struct chained *chained = note != NULL ? *(struct chained **) note : NULL;
     if (chained != NULL && answer->error == 0) {
         self->trouble = 0;
+        set_waits(self, false);
         self->credit += 2;
         self->pause_ms = 0;
         finish(self, chained, answer);
@@ -252,11 +280,17 @@ bool chains_have_replaced(const struct chains *self)
 int chains_trouble(const struct chains *self)
 {
     HASH_EACH (const struct chain, chain, self->by_stream) {
-        if (chain->trouble != 0 && chain->waits) {
+        if (chain->waits) {
             return chain->trouble;
         }
     }
     return 0;
+}
+
+bool chain_producers_have_trouble(const struct chain_producers *self, const struct uuid *stream_id)
+{
+    return stream_id != NULL ? hash_get(self->troubled, uuid_span(stream_id)) != NULL
+                             : hash_count(self->troubled) != 0;
 }
 
 /* --- life cycle --- */
@@ -272,6 +306,7 @@ static void producers_end(void *ud)
 struct chain_producers *chain_producers_new(struct owner *owner)
 {
     struct chain_producers *self = OWNER_NEW(owner, struct chain_producers);
+    self->troubled = owner_hash(owner, mem_free);
     owner_on_end(owner, producers_end, self);
     return self;
 }

@@ -32,6 +32,8 @@ typedef void chained_result_fn(struct chained *chained, const struct gateway_ans
 
 /* Streams remember each producer for long. So all clients share those that are not in use. */
 struct chain_producers *chain_producers_new(struct owner *owner);
+/* Is any client repeating a Publish for this stream? NULL stands for any stream. */
+bool chain_producers_have_trouble(const struct chain_producers *self, const struct uuid *stream_id);
 
 /* The frames need no rights (SESSION_CORR_OWN). */
 struct chains *chains_new(struct gateway_client *client, struct chain_producers *producers,

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from itertools import chain, pairwise
+from threading import Semaphore
 
 from amqp_wire import Wire, message, method, raw
 from gateway_cluster import enter_network
@@ -80,6 +81,36 @@ def test_a_stalled_sender_gives_way_to_one_that_waits_beyond_its_heartbeats(_: N
                 assert waiting.confirms(1) == [True] and sending.result() is None
             assert stalled.file.read() == b"" and small.ready("files") == 1
         assert "has stalled" in node.log()
+
+
+def test_blocked_publishes_hold_up_no_others_and_a_blocked_commit_has_not_stalled(_: Node) -> None:
+    def publish() -> None:
+        with Wire(node) as wire:
+            wire.call(Confirm.Select())
+            sending = ThreadPoolExecutor().submit(wire.send, message("frozen", bytes(2 * MIB)))
+            wire.read(Connection.Blocked)  # it has waited longer than timeouts.frame
+            waited.release()
+            assert wire.confirms(1) == [True] and sending.result() is None
+
+    waited = Semaphore(0)
+    env = {"RAILGUN_FRONTD_TIMEOUTS_FRAME": "3s", "RAILGUN_FRONTD_LIMITS_PUBLISH_WINDOW": "4M"}
+    with small_node("--amqp-port", "0", **env) as node, ThreadPoolExecutor() as pool:
+        with Wire(node) as committer, Wire(node) as other:
+            other.declare("files")
+            other.declare("frozen")
+            node.adminctl("stream", "freeze", "frozen")
+            committer.call(Tx.Select())
+            committer.send(*[message("frozen", bytes(50_000))] * 100, Tx.Commit())
+            committer.read(Connection.Blocked)
+            crowd = pool.submit(all_at_once, publish)
+            assert all(waited.acquire(timeout=PATIENCE) for _ in range(CROWD))
+            assert inbound_bytes(node) < 7 * MIB  # the crowd waits unread
+            other.call(Confirm.Select())
+            other.send(*[message("files", bytes(2 * MIB))] * 2)
+            assert other.confirms(2) == [True, True]
+            node.adminctl("stream", "freeze", "frozen", "--undo")
+            committer.read(Tx.CommitOk, skipped=Connection.Unblocked)
+            crowd.result()
 
 
 def test_the_interleaved_bodies_of_one_connection_have_a_limit(_: Node) -> None:

@@ -11,6 +11,7 @@
 #include "common/wire/client.view.h"
 
 #include "frontd/amqp/core/consumer.h"
+#include "frontd/amqp/core/forecast.h"
 #include "frontd/amqp/core/topology.h"
 #include "frontd/amqp/relay/relays.h"
 #include "frontd/conn/budget.h"
@@ -221,6 +222,9 @@ static bool ask_budget(const struct amqp_client *self)
 {
     uint64_t open_bytes = self->tx_bytes != 0 && !is_committing(self) ? self->tx_bytes : 0;
     uint64_t arrived = self->input.incomplete_bytes + open_bytes;
+    if (amqp_forecast_is_blocked(self)) {
+        budget_set_blocked(self->gateway.conn, true); /* until the next tick */
+    }
     return budget_ask(self->gateway.conn, arrived, arrived + self->input.missing_bytes);
 }
 
@@ -413,6 +417,8 @@ static void client_tick(struct wheel_timer *timer, void *ud)
         amqp_consumers_tick(channel, is_abandoned && ending_ms >= RELEASE_MS);
     }
     tell_blocked(self, oldest_ms);
+    budget_set_blocked(conn, amqp_sender_trouble(self->sender) != 0 || is_late(self, oldest_ms) ||
+                                 amqp_forecast_is_blocked(self));
     if (self->heartbeat_ms != 0 && !conn_is_broken(conn)) {
         check_heartbeats(self, now_ms);
     }

@@ -20,6 +20,12 @@ void amqp_command_free(struct amqp_command *self)
     mem_free(self);
 }
 
+bool amqp_command_read_properties(const struct amqp_command *self, struct amqp_message *message)
+{
+    struct span header = span_make(self->bytes.data + self->method_size, self->header_size);
+    return amqp_properties_read(span_after(header, PROPERTIES_AT), message);
+}
+
 static struct amqp_command *refuse(struct amqp_input *self, enum amqp_code code, uint32_t cause,
                                    const char *problem)
 {
@@ -60,8 +66,7 @@ static struct amqp_command *complete(struct amqp_input *self, struct amqp_comman
 {
     struct amqp_message *message = &command->sending.message;
     struct span content = span_after(buf_span(&command->bytes), command->method_size);
-    struct span header = span_make(content.data, command->header_size);
-    if (!amqp_properties_read(span_after(header, PROPERTIES_AT), message)) {
+    if (!amqp_command_read_properties(command, message)) {
         return refuse(self, AMQP_FRAME_ERROR, command->id,
                       "cannot decode the properties: they are malformed, or nested too deeply");
     }

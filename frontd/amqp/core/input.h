@@ -41,6 +41,9 @@ static inline struct span amqp_command_method(const struct amqp_command *self)
     return span_make(self->bytes.data, self->method_size);
 }
 
+/* Read the properties of a publish that has its header. Returns false if they are malformed. */
+bool amqp_command_read_properties(const struct amqp_command *self, struct amqp_message *message);
+
 /* Zeroed at first, but for the two limits. */
 struct amqp_input {
     uint32_t frame_max;

@@ -15,6 +15,8 @@
 #include "common/wire/frame.h"
 #include "common/wire/scan.h"
 
+#include "frontd/conn/budget.h"
+
 #include "tests/lib/short_stints.h"
 #include "tests/lib/test.h"
 #include "tests/unit/frontd/clock_skip.h"
@@ -307,6 +309,28 @@ TEST(conn_refuses_a_frame_when_input_memory_is_full)
     TURN_UNTIL(&f, f.peer_ended);
     ck_assert_uint_eq(received_error(&f), 512);
     ck_assert_uint_eq(conn_set_inbound_bytes(f.set), 0);
+}
+
+TEST(conn_refuses_no_input_because_of_connections_that_can_wait_for_memory)
+{
+    struct conn_options options = options_default;
+    struct fixture f CLOSED_BY(fixture_close);
+    struct fixture crowd = {0};
+    int fds[2];
+    options.inbound_total_bytes_max = 1 * MIB;
+    fixture_open(&f, &options);
+    conn_greeted(f.conn, 60000);
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    crowd.conn = conn_new(f.set, fds[0], &events, &crowd);
+    conn_greeted(crowd.conn, 60000);
+    ck_assert(budget_ask(crowd.conn, 0, 2 * MIB) && !conn_keep_input(crowd.conn, 2 * MIB));
+    send_frame(&f, 500000, 0, NULL);
+    TURN_UNTIL(&f, f.frame_count == 1 || f.peer_ended);
+    ck_assert_uint_eq(f.frame_count, 1);
+    ck_assert(conn_keep_input(f.conn, MIB) && !conn_keep_input(f.conn, MIB + 1));
+    conn_abort(crowd.conn);
+    TURN_UNTIL(&f, crowd.conn == NULL);
+    (void) close(fds[1]);
 }
 
 TEST(conn_refuses_lengths_out_of_bounds_with_an_error)
