@@ -121,7 +121,7 @@ void outbox_clear(struct outbox *self);
 
 /* Apply the outputs of an EntryTxn. Returns 0 or ERR_BAD_FORMAT. */
 int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *entry);
-/* Apply `forwarded`, `moved` and `copiers` of an EntryAcks, and note where its dead letters went. */
+/* Apply `forwarded`, `moved` and `copiers` of an EntryAcks. Note where its dead letters went. */
 void outbox_apply_forwarded(struct outbox *self, struct span entry);
 /* The group was deleted. Its outputs stay. */
 void outbox_forget_group(struct outbox *self, uint64_t group_id);

@@ -1,6 +1,6 @@
-/* A model of messages that move between work queues, in chains and cycles, while an object store and
- * a mirror copy each stream at moments of its own (logd/stream/keep.h). The outbox decides what is
- * kept, and rewind_floor what a restore delivers again. */
+/* A model of messages that move between work queues, in chains and cycles, while an object store
+ * and a mirror copy each stream at moments of its own (logd/stream/keep.h). The outbox decides what
+ * is kept, and rewind_floor what a restore delivers again. */
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
