@@ -144,7 +144,8 @@ static bool refuses_when_full(const struct amqp_declared *self)
 uint64_t amqp_queue_ready_bytes_below(const struct amqp_declared *self)
 {
     uint64_t bytes = limit_of(self, "x-max-length-bytes");
-    return bytes != NO_LIMIT && !refuses_when_full(self) ? bytes + 1 : 0;
+    bool takes_nothing = refuses_when_full(self) && limit_of(self, "x-max-length") == 0;
+    return bytes != NO_LIMIT && !takes_nothing ? bytes + 1 : 0;
 }
 
 bool amqp_queue_dead_letters_refused(const struct amqp_declared *self)

@@ -5,8 +5,13 @@
 
 #include "common/gateways/amqp_declared.h"
 
+/* A quorum queue has two priorities. A message above this one has the higher Record.priority 1. */
+enum { AMQP_NORMAL_PRIORITY_MAX = 4 };
 /* A queue that depends on a connection outlives that one's gateway by so long. */
 enum { AMQP_ORPHAN_MS = 15000 };
+/* The relay tries a queue's waiting dead letters again only for so long after it has asked the
+ * queue which of them are purged. */
+enum { AMQP_PERMIT_MS = 2000 };
 
 /* Returns false if the StreamSpec is no queue's. For `room`, see amqp_declared_read. */
 bool amqp_queue_read(struct span native, struct span spec, struct buf *room,
@@ -26,8 +31,9 @@ uint64_t amqp_queue_consumer_timeout_ms(const struct amqp_declared *self); /* 0:
 /* `data` is NULL if it has no dead-letter exchange. */
 struct span amqp_queue_dead_exchange(const struct amqp_declared *self);
 struct span amqp_queue_dead_key(const struct amqp_declared *self); /* likewise */
-/* While the bodies that wait have so many bytes, the first message becomes a dead letter; 0: no
- * limit. logd reads this limit from `gateway`, because no setting has it. */
+/* The bodies that wait must have fewer bytes than this; 0: no limit, or the queue refuses all
+ * publishes. logd reads this limit from `gateway`, because `max_bytes` can neither drop the head
+ * nor stand for 0 bytes. */
 uint64_t amqp_queue_ready_bytes_below(const struct amqp_declared *self);
 /* Does a publish become a dead letter if the full queue refuses it? */
 bool amqp_queue_dead_letters_refused(const struct amqp_declared *self);
@@ -42,7 +48,9 @@ bool amqp_queue_needs_relay(const struct amqp_declared *self);
  * give all that a policy decides, so with higher versions they also change a queue. */
 void amqp_queue_put_stream(struct buf *spec, const struct amqp_declared *self);
 void amqp_queue_put_group(struct buf *spec, const struct amqp_declared *self);
-/* Append both to an EnsureAll, without versions: a different queue is a VERSION_CONFLICT. */
+/* Append the fields of a GroupSpec that only a new queue can get. */
+void amqp_queue_put_new_group(struct buf *spec, const struct amqp_declared *self);
+/* Append all these to an EnsureAll, without versions: another queue is a VERSION_CONFLICT. */
 void amqp_queue_put_ensures(struct buf *ensure_all, const struct amqp_declared *self);
 
 /* Append what creates the relay's stream, with timers, and its group. It changes nothing that

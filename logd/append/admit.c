@@ -453,28 +453,37 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
     return refusal->detail != NULL ? ERR_QUOTA : error;
 }
 
-/* A queue's waiting dead letters hold back only clients. If they held back the relay, two queues
- * that send their dead letters to each other could stay empty and refuse them for ever. */
-static struct growth counted_load(const struct publish *publish, const struct queue_load *load)
+/* Like find_limit, for a queue with this load. */
+static const char *find_queue_limit(const struct publish *publish, struct queue_load load)
 {
-    return publish->is_relayed
-               ? (struct growth){load->messages, load->bytes}
-               : (struct growth){load->messages + load->letters, load->bytes + load->letter_bytes};
+    const struct stream_settings *spec = &publish->stream->spec;
+    struct growth waiting = {load.messages, load.bytes};
+    /* Waiting dead letters hold back only clients. If they held back the relay, two queues that
+     * send their dead letters to each other could stay empty and refuse them for ever. */
+    if (!publish->is_relayed) {
+        waiting.records += load.letters;
+        waiting.bytes += load.letter_bytes;
+    }
+    if (spec->max_bytes == 1 && spec->ready_bytes_below == 1) {
+        waiting.bytes++; /* this max_bytes stands for 0 bytes */
+    }
+    return find_limit(publish, waiting);
 }
 
 /* A queue's limits count only the messages that wait, and only their bodies. */
 static int check_queue_limits(struct publish *publish, struct answer_error *refusal)
 {
     struct stream *stream = publish->stream;
-    if (stream->spec.max_records == 1 && stream->spec.max_bytes == 1) {
+    const struct stream_settings *spec = &stream->spec;
+    if (spec->max_records == 1 && spec->max_bytes == 1 && spec->ready_bytes_below == 0) {
         refusal->detail = PHRASE_FULL_OF_RECORDS ": the stream is full"; /* AMQP's length 0 */
         return publish->growth.records != 0 ? ERR_QUOTA : 0;
     }
     struct queue_load load = stream->logd->listeners->queue_load(stream->groups, false);
-    const char *limit = find_limit(publish, counted_load(publish, &load));
+    const char *limit = find_queue_limit(publish, load);
     if (limit != NULL && cause_is(CAUSE_FULL_OF_BYTES, span_of(limit))) {
         load = stream->logd->listeners->queue_load(stream->groups, true);
-        limit = find_limit(publish, counted_load(publish, &load));
+        limit = find_queue_limit(publish, load);
     }
     if (limit == NULL) {
         return 0;

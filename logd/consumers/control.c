@@ -281,7 +281,7 @@ static void control_answer(struct groups *self, struct hosted *hosted,
     int error = control->ask.op != RAILGUN__GROUP_CONTROL__OP__END ? queue_end_error(self) : 0;
     bool is_queue = queue_of_group(hosted) != NULL;
     if (error == 0 && is_queue && control->ask.op == RAILGUN__GROUP_CONTROL__OP__DISCARD) {
-        error = queue_letters_purge(self);
+        error = queue_letters_purge(self, control->ask.letters);
     }
     if (error == 0 && is_queue && is_for_queue(control)) {
         queue_control(self, &control->ask, ticket, type);

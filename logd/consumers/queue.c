@@ -3,6 +3,7 @@
 #include "logd/consumers/queue.h"
 
 #include "common/base/causes.h"
+#include "common/gateways/amqp_queue.h"
 #include "logd/consumers/body.h"
 #include "logd/group/head.h"
 #include "logd/stream/body.h"
@@ -31,6 +32,7 @@ static void begin(struct groups *self)
         .is_resting = is_resting,
         .gathers_until_ms = groups_now_ms(self) + GATHER_MS,
         .offered_end = end,
+        .letters.permits_until_ms = groups_now_ms(self) + AMQP_PERMIT_MS,
     };
 }
 
@@ -67,6 +69,7 @@ void queue_created(struct hosted *hosted)
         stream_repairs(hosted->groups->stream) == 0) {
         queue->maybe_seen_below = 0;
         queue->gathers_until_ms = 0;
+        queue->letters.permits_until_ms = 0;
         queue->unused_until_ms = groups_now_ms(hosted->groups) + GATHER_MS;
         inactive_await_nobody(hosted->groups, group_replicated(hosted->group)->id);
         groups_touched(hosted->groups, hosted);

@@ -49,6 +49,7 @@ struct queue {
     struct queue_letters {
         struct waiting_letters_view report; /* the relay's last one */
         uint64_t until_ms;                  /* how long the report counts */
+        uint64_t permits_until_ms;          /* the relay may rely on an earlier answer */
         uint64_t purges_until_ms;           /* a DISCARD that waits for the relay may return */
     } letters;
 };
@@ -139,9 +140,10 @@ void queue_bodies_destroy(struct queue_bodies **self); /* accepts NULL */
 struct waiting_letters_view queue_letters(const struct groups *self);
 /* Take a WaitingLetters, and append the answer to a GroupControlOk. */
 void queue_letters_hear(struct groups *self, struct span report, struct buf *reply);
-/* Purge the letters. Returns 0; ERR_AGAIN: some may be on their way to a target, so call it again;
- * or an error of queue_set_note. */
-int queue_letters_purge(struct groups *self);
+/* Purge the reported letters, and those below the end in `known`, which is the WaitingLetters of
+ * the DISCARD. Returns 0; ERR_AGAIN: some may be on their way to a target, so call it again; or an
+ * error of queue_set_note. */
+int queue_letters_purge(struct groups *self, struct span known);
 
 /* --- queue_end.c --- */
 

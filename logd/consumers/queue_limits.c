@@ -81,7 +81,8 @@ static uint64_t above(uint64_t amount, uint64_t allowed)
 static struct excess count_excess(struct groups *self)
 {
     uint64_t below = limits_of(self)->ready_below;
-    uint64_t bytes_below = stream_settings(self->stream)->ready_bytes_below;
+    const struct stream_settings *settings = stream_settings(self->stream);
+    uint64_t bytes_below = settings->refuse_when_full ? 0 : settings->ready_bytes_below;
     bool may_exceed_bytes = bytes_below != 0 && size_at_most(self->stream) >= bytes_below;
     if ((below == 0 && !may_exceed_bytes) || !stream_may_expire(self->stream)) {
         return (struct excess){0};

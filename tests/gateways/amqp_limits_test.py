@@ -46,6 +46,18 @@ def test_held_messages_count_for_no_limit(node: Node) -> None:
             assert store(node, name, 15) == [False]
 
 
+def test_the_smallest_limits_are_exact(node: Node) -> None:
+    for length, size, confirms in [(9, 0, [False, False, True, True]),
+                                   (9, 1, [False, True, True, True]),
+                                   (1, 0, [False, False, True, False]),
+                                   (1, 1, [False, True, False, False]),
+                                   (0, 1, [False] * 4)]:
+        name = f"tiny-{length}-{size}"
+        with Wire(node) as wire:
+            wire.declare(name, **{"x-max-length": length, "x-max-length-bytes": size}, **REFUSES)
+        assert [store(node, name, body)[0] for body in ("ab", "c", "", "")] == confirms, name
+
+
 def test_a_burst_is_not_refused_while_a_consumer_has_room(node: Node) -> None:
     with Wire(node) as wire:
         wire.declare("burst", **{"x-max-length": 3}, **REFUSES)
@@ -136,6 +148,25 @@ def test_a_queue_shows_limits_and_purges_its_waiting_letters(_: Node) -> None:
             got = [wire.read(Basic.Deliver).body for _ in range(3)]
             assert sorted(got) == [b"first", b"later", b"spared"]
             wait_for(lambda: json.loads(node.adminctl(*RELAY_INFO))["records"] == 0)
+            assert wire.ready("dead") == 0
+
+
+def test_a_purge_includes_letters_that_a_new_leader_has_not_heard_of(_: Node) -> None:
+    with Node("--amqp-port", "0") as node:
+        with Wire(node) as wire:
+            wire.declare("dead", ["first"], **{"x-max-length": 1}, **REFUSES)
+            wire.declare("jobs", ["purged"], **{"x-message-ttl": 0}, **dead_to("dead"))
+            wait_for(lambda: letters(node, "jobs") == 1)
+        node.adminctl("group", "pause", "_amqp.relay", "relay")
+        node.adminctl("down")
+        node.up()
+        with Wire(node) as wire:
+            wire.call(Queue.Purge(queue="jobs"))
+            assert store(node, "jobs", "later") == [True]
+            wire.consume("dead", no_ack=True)
+            node.adminctl("group", "resume", "_amqp.relay", "relay")
+            wait_for(lambda: json.loads(node.adminctl(*RELAY_INFO))["records"] == 0)
+            assert [wire.read(Basic.Deliver).body for _ in range(2)] == [b"first", b"later"]
             assert wire.ready("dead") == 0
 
 

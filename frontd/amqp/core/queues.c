@@ -7,6 +7,8 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 
+#include "frontd/amqp/relay/relays.h"
+
 enum {
     OWNER_LEAVES_MS = 250, /* a client may be back before its old connection has ended */
     END_AGAIN_MS = 15000,  /* a new leader does not know of `accept_loss` */
@@ -272,14 +274,49 @@ static void purge_done(struct gateway_call *call)
     }
 }
 
+/* `letters` may be NULL. */
+static void purge_discard(struct amqp_channel *channel, const struct catalog_stream *stream,
+                          const struct waiting_letters_view *letters)
+{
+    amqp_ask_control(&channel->call, stream,
+                     (struct group_control_view){.op = RAILGUN__GROUP_CONTROL__OP__DISCARD,
+                                                 .letters_view = letters});
+    gateway_then(&channel->call, purge_done);
+}
+
+static void purge_relay_described(struct gateway_call *call)
+{
+    LOCAL_AMQP_OBJECT(queue);
+    struct amqp_channel *channel = amqp_channel_of(call);
+    if (amqp_has_failed(channel, amqp_queue_purge) || !find_readable(channel, &queue, "purging")) {
+        return;
+    }
+    struct stream_info_view relay =
+        stream_info_view(describe_ok_view(buf_span(&channel->answer)).stream);
+    const struct waiting_letters_view letters = {.relay = amqp_relay_number(relay.stream_id),
+                                                 .end = relay.next_offset};
+    purge_discard(channel, queue.stored.stream, relay.records != 0 ? &letters : NULL);
+}
+
+/* The queue may not know all its waiting dead letters, so it is told where the relay's stream
+ * ends. */
 void amqp_queue_purge(struct gateway_call *call)
 {
     LOCAL_AMQP_OBJECT(queue);
-    if (find_readable(amqp_channel_of(call), &queue, "purging")) {
-        amqp_ask_control(call, queue.stored.stream,
-                         (struct group_control_view){.op = RAILGUN__GROUP_CONTROL__OP__DISCARD});
-        gateway_then(call, purge_done);
+    LOCAL_BUF(body);
+    struct amqp_channel *channel = amqp_channel_of(call);
+    if (!find_readable(channel, &queue, "purging")) {
+        return;
     }
+    if (amqp_queue_dead_exchange(&queue.declared).data == NULL ||
+        session_stream(channel->client->gateway.session, span_of(AMQP_RELAY_STREAM)) == NULL) {
+        purge_discard(channel, queue.stored.stream, NULL);
+        return;
+    }
+    VIEW_WRITE(&body, describe, .kind = RAILGUN__KIND__KIND_STREAM,
+               .name = span_of(AMQP_RELAY_STREAM));
+    (void) gateway_ask(call, 0, SESSION_CORR_OWN, BODY(DESCRIBE), buf_span(&body));
+    gateway_then(call, purge_relay_described);
 }
 
 /* --- delete --- */

@@ -17,6 +17,7 @@ struct letter {
     enum { LETTER_UNKNOWN, LETTER_DEAD, LETTER_DELAYED, LETTER_PURGED } kind;
     struct span queue; /* in which it has died */
     bool has_source;   /* that queue still exists; a new queue of the same name does not count */
+    bool is_put_off;   /* it may be purged, and its queue does not answer */
     bool has_skipped;  /* a stream that is away */
     bool lacks_route;  /* and waits for one */
     struct buf tried;  /* log groups, as in `served` */
@@ -63,7 +64,7 @@ void retries_expire(struct retries *self, uint64_t now_ms);
 /* --- sources.c --- */
 
 struct sources {
-    struct gateway_call call;
+    struct gateway_call call; /* the first member */
     struct amqp_routes *routes;
     uint64_t relay; /* these two: as in WaitingLetters */
     uint64_t end;
@@ -78,8 +79,8 @@ void sources_init(struct sources *self, struct gateway_client *client, struct am
 void sources_release(struct sources *self);
 /* Call it for each letter that is delivered to the relay. */
 void sources_meet(struct sources *self, const struct letter *letter);
-/* Call it before an attempt. Sets the kind LETTER_PURGED, or returns false if the letter must wait
- * for its queue's answer. */
+/* Call it before an attempt. Sets the kind LETTER_PURGED or `is_put_off`, or returns false if the
+ * letter must wait for its queue's answer. */
 bool sources_judge(struct sources *self, struct letter *letter);
 /* The attempt is over. `delay_ms` comes from retries_settle. */
 void sources_settle(struct sources *self, const struct letter *letter, uint64_t delay_ms);

@@ -151,8 +151,10 @@ static bool send_letter(struct relay *self)
     if (letter == NULL || self->leaves_by_ms != 0 || !sources_judge(&self->sources, letter)) {
         return false;
     }
-    if ((letter->kind == LETTER_DEAD || letter->kind == LETTER_DELAYED) &&
-        !amqp_sender_route(self->sender, &letter->sending, &route)) {
+    if (letter->is_put_off) {
+        letter->has_skipped = true;
+    } else if ((letter->kind == LETTER_DEAD || letter->kind == LETTER_DELAYED) &&
+               !amqp_sender_route(self->sender, &letter->sending, &route)) {
         return false;
     }
     letter->since_ms = now_of(self);

@@ -2,6 +2,7 @@
  * relay in a mirror's copy, nor while it is on hold. */
 #include "frontd/amqp/relay/relays.h"
 
+#include "common/base/bytes.h"
 #include "common/gateways/amqp_names.h"
 
 #include "frontd/amqp/relay/private.h"
@@ -123,4 +124,9 @@ void amqp_relays_start(struct frontd *frontd, struct owner *owner,
     metrics_source(metrics, put_metrics, self);
     owner_timer(owner, &self->timer, relays_look, self);
     loop_timer_start(frontd->loop, &self->timer, LOOK_MS);
+}
+
+uint64_t amqp_relay_number(struct span stream_id)
+{
+    return stream_id.size == sizeof(struct uuid) ? bytes_get_u64(stream_id.data + 8) | 1 : 0;
 }

@@ -9,5 +9,7 @@
 /* `routing` is borrowed. The owner must end after all connections have closed. */
 void amqp_relays_start(struct frontd *frontd, struct owner *owner,
                        const struct amqp_routing *routing);
+/* Return the WaitingLetters.relay of the relay's stream with this ID. */
+uint64_t amqp_relay_number(struct span stream_id);
 
 #endif

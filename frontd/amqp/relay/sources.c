@@ -3,18 +3,21 @@
  * answer which of them are purged (logd/consumers/queue_letters.c).
  *
  * Owns the counts, which last as long as the relay's connection. A new relay counts a letter when
- * the letter is tried again. Must never confirm a purge while a purged letter is being sent. */
+ * the letter is tried again. Must never confirm a purge while a purged letter is being sent, nor
+ * send a letter again without a *permit*: a recent answer of its source. */
 #include "frontd/amqp/relay/private.h"
 
-#include "common/base/bytes.h"
+#include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
 
+#include "frontd/amqp/relay/relays.h"
 #include "frontd/rgp/frames.h"
 
 enum {
     REPORT_MS = 500,   /* without news. A purge waits for the next report. */
-    ANSWER_MS = 2000,  /* then the letters go on, so that an absent source stops no others */
+    ANSWER_MS = 2000,  /* then a source is absent: its letters are put off, and stop no others */
     OVERDUE_MS = 5000, /* such a letter was removed from the relay's stream */
 };
 
@@ -24,7 +27,9 @@ struct source {
     uint64_t bytes;      /* of these */
     uint64_t purged_end; /* the highest that the queue has answered */
     uint64_t confirmed_end;
-    uint64_t known_ms;   /* from then on, `purged_end` counts as known */
+    uint64_t asked_ms;
+    uint64_t permit_ends_ms;
+    uint64_t absent_ms;  /* without a permit, it is absent from then on; 0: it has answered */
     uint64_t reports_ms; /* when the next report is due; UINT64_MAX: none is */
     bool is_asking;
     size_t name_size;
@@ -50,13 +55,30 @@ static struct span name_of(const struct source *source)
 
 /* --- reports --- */
 
+static void take_permit(const struct sources *self, struct source *source)
+{
+    source->permit_ends_ms = source->asked_ms + AMQP_PERMIT_MS;
+    if (now_of(self) < source->permit_ends_ms) {
+        source->absent_ms = 0;
+    }
+}
+
+/* Any other error means that the queue takes no purge either, for example because it is frozen. */
+static bool lacks_leader(int error)
+{
+    return error == ERR_TIMEOUT || error == ERR_NO_QUORUM || error == ERR_NOT_LEADER ||
+           error == ERR_OVERLOADED || error == ERR_GOING_AWAY;
+}
+
 static void on_answer(struct gateway_call *call, void *note, const struct gateway_answer *answer)
 {
     struct source *source = *(struct source **) note;
     uint64_t end = answer->error == 0 ? group_control_ok_view(answer->body).purged_end : 0;
     source->is_asking = false;
-    source->known_ms = 0;
     source->purged_end = max_u64(source->purged_end, end);
+    if (!lacks_leader(answer->error)) {
+        take_permit((struct sources *) call, source);
+    }
     gateway_wake(call->client);
 }
 
@@ -65,9 +87,11 @@ static void report(struct sources *self, struct source *source)
     LOCAL_BUF(body);
     const struct catalog_stream *queue =
         amqp_routes_stream(self->routes, self->call.client->session->namespace_, name_of(source));
+    source->asked_ms = now_of(self);
+    source->absent_ms = source->absent_ms != 0 ? source->absent_ms : now_of(self) + ANSWER_MS;
     source->reports_ms = source->count != 0 ? now_of(self) + REPORT_MS : UINT64_MAX;
     if (queue == NULL || !stream_spec_view(queue->spec).queue) {
-        source->known_ms = 0;
+        take_permit(self, source);
         return;
     }
     VIEW_WRITE(&body, group_control, .stream = queue->name, .stream_id = uuid_span(&queue->id),
@@ -87,8 +111,7 @@ static struct source *source_of(struct sources *self, const struct letter *lette
     struct source *source = hash_get(self->by_name, letter->queue);
     if (source == NULL) {
         source = mem_new(sizeof(*source) + letter->queue.size);
-        *source =
-            (struct source){.known_ms = now_of(self) + ANSWER_MS, .name_size = letter->queue.size};
+        source->name_size = letter->queue.size;
         span_copy(source->name, letter->queue);
         (void) hash_put(self->by_name, name_of(source), source); /* the key is new */
         report(self, source);
@@ -130,11 +153,19 @@ bool sources_judge(struct sources *self, struct letter *letter)
     if (!has_waited(letter)) {
         return true;
     }
-    const struct source *source = source_of(self, letter);
+    struct source *source = source_of(self, letter);
+    uint64_t now_ms = now_of(self);
     if (letter->offset < source->purged_end) {
         letter->kind = LETTER_PURGED;
+        return true;
     }
-    return now_of(self) >= source->known_ms;
+    if (now_ms >= source->permit_ends_ms && !source->is_asking &&
+        now_ms >= source->asked_ms + REPORT_MS) {
+        report(self, source);
+    }
+    bool has_permit = now_ms < source->permit_ends_ms;
+    letter->is_put_off = !has_permit && now_ms >= source->absent_ms;
+    return has_permit || letter->is_put_off;
 }
 
 void sources_settle(struct sources *self, const struct letter *letter, uint64_t delay_ms)
@@ -219,7 +250,7 @@ void sources_init(struct sources *self, struct gateway_client *client, struct am
                   const struct uuid *stream_id)
 {
     *self = (struct sources){.routes = routes,
-                             .relay = bytes_get_u64(stream_id->bytes + 8) | 1,
+                             .relay = amqp_relay_number(uuid_span(stream_id)),
                              .by_name = hash_new(),
                              .by_offset = hash64_new()};
     gateway_call_begin(&self->call, client, on_answer);

@@ -177,7 +177,7 @@ static void put_outcome(struct buf *out, struct amqp_declared queue)
     amqp_queue_put_group(&group, &back);
     struct stream_spec_view limits = stream_spec_view(buf_span(&stream));
     struct dlq_spec_view dlq = dlq_spec_view(group_spec_view(buf_span(&group)).dlq);
-    buf_printf(out, "drops=%d ", (int) amqp_queue_ready_bytes_below(&back));
+    buf_printf(out, "bytes_below=%d ", (int) amqp_queue_ready_bytes_below(&back));
     buf_printf(out, "age=%d below=%d records=%d bytes=%d failed=%u;", (int) dlq.max_age_ms,
                (int) dlq.ready_below, (int) limits.max_records, (int) limits.max_bytes,
                dlq.max_failed);
@@ -206,10 +206,10 @@ TEST(arguments_and_a_policy_become_settings_or_are_refused)
         {"x-queue-type=stream x-max-age=1D", "", AMQP_UNSUPPORTED},
         {"x-overflow=reject-publish-dlx", "max-length=2", "below=0 records=2 "},
         {"x-queue-type=quorum x-overflow=reject-publish-dlx", "max-length=2", "below=3 records=0 "},
-        {"x-overflow=drop-head", "max-length-bytes=9 overflow=reject-publish", "drops=10 "},
-        {"x-max-length-bytes=0", "", "drops=1 age=0 below=0 records=0 bytes=0 "},
+        {"x-overflow=drop-head", "max-length-bytes=9 overflow=reject-publish", "bytes_below=10 "},
+        {"x-max-length-bytes=0", "", "bytes_below=1 age=0 below=0 records=0 bytes=0 "},
         {"x-max-length-bytes=9", "overflow=reject-publish",
-         "drops=0 age=0 below=0 records=0 bytes=9 "},
+         "bytes_below=10 age=0 below=0 records=0 bytes=9 "},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         LOCAL_BUF(arguments);
