@@ -11,6 +11,8 @@
 #include "common/gateways/amqp_text.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "common/wire/settings.h"
 
 #define DEAD_EXCHANGE "x-dead-letter-exchange"
@@ -412,6 +414,15 @@ void amqp_queue_put_group(struct buf *spec, const struct amqp_declared *self)
     group_spec_view_write(spec, &group);
 }
 
+void amqp_queue_put_new_group(struct buf *spec, const struct amqp_declared *self)
+{
+    if (amqp_queue_is_quorum(self)) {
+        VIEW_WRITE(spec, group_spec, .priorities = true);
+        pb_append_varint(spec, GROUP_SPEC__WEIGHTS, 1);
+        pb_append_varint(spec, GROUP_SPEC__WEIGHTS, 2);
+    }
+}
+
 void amqp_queue_put_ensures(struct buf *ensure_all, const struct amqp_declared *self)
 {
     LOCAL_BUF(name);
@@ -420,6 +431,7 @@ void amqp_queue_put_ensures(struct buf *ensure_all, const struct amqp_declared *
     amqp_name_encode(&name, self->name);
     amqp_queue_put_stream(&stream, self);
     amqp_queue_put_group(&group, self);
+    amqp_queue_put_new_group(&group, self);
     VIEW_WRITE(ensure_all, ensure_all,
                WITH_MESSAGE(ensures, ensure, .kind = RAILGUN__KIND__KIND_STREAM,
                             .name = buf_span(&name), .stream = buf_span(&stream)));

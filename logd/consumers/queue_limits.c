@@ -344,8 +344,9 @@ uint64_t queue_limits_turn(struct groups *self)
         return UINT64_MAX;
     }
     queue_note_offers(self);
-    /* With priorities, the next record could hide a head that has expired. */
-    if (!group_replicated(queue->hosted->group)->limits.has_priorities &&
+    /* With strict priorities, the next record could hide a head that has expired. */
+    const struct group_limits *limits = &group_replicated(queue->hosted->group)->limits;
+    if ((!limits->has_priorities || limits->weight_count != 0) &&
         group_member_count(queue->hosted->group) != 0 && now_ms < queue->look_at_ms &&
         !is_any(count_excess(self))) {
         return queue_waiting(self) != 0 ? queue->look_at_ms : UINT64_MAX;

@@ -10,7 +10,15 @@ static enum group_head find_in_lanes(struct group *self, uint64_t end, struct ra
         !priorities_next(self, end, &page)) {
         return HEAD_UNREAD;
     }
-    return page.among != NULL && ranges_lowest(page.among, ret_run) ? HEAD_FOUND : HEAD_NONE;
+    if (page.among == NULL || !ranges_lowest(page.among, ret_run)) {
+        return HEAD_NONE;
+    }
+    if (turns_apply(self)) {
+        struct turn turn = turns_next(self);
+        uint64_t count = min_u64(range_length(ret_run->first, ret_run->last), turn.count);
+        ret_run->last = min_u64(ret_run->first + count - 1, turn.last);
+    }
+    return HEAD_FOUND;
 }
 
 /* Without the leader's memory, the messages that wait are those from the cursor on. */
@@ -41,10 +49,10 @@ enum group_head group_find_head(struct group *self, uint64_t end, struct range *
     if (self->is_started && group_holds_up_new(self)) {
         return HEAD_HELD_UP;
     }
+    requeued_mark(self, end);
     if (self->priorities != NULL) {
         return find_in_lanes(self, end, ret_run);
     }
-    requeued_mark(self, end);
     uint64_t below = requeued_yield_below(self);
     if (below == 0 && self->is_started &&
         group_dues_next(&self->ready_dues, self->ready, ret_run)) {
@@ -93,6 +101,7 @@ static void discard_passed(struct group *self)
     LANE_EACH (lane, self) {
         passed_release(&lane->passed);
     }
+    self->priorities->served = 0;
     self->priorities->has_news |= from != UINT64_MAX;
 }
 

@@ -51,7 +51,7 @@ static void add_pending(struct group *self, struct group_scan *scan, struct lane
         return;
     }
     ranges_set(self->priorities->known, offset, offset, lane->priority);
-    if (ranges_find(self->ready, offset, &ready) && ready.value != GROUP_IN_LINE) {
+    if (ranges_find(self->ready, offset, &ready) && lanes_take(self, ready)) {
         lanes_add(self, offset, offset);
     }
 }

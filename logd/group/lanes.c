@@ -94,6 +94,12 @@ static struct lane *known_from(const struct group *self, uint64_t at, uint64_t l
     return self->priorities->lanes[ret_run->value];
 }
 
+bool lanes_take(const struct group *self, struct range ready)
+{
+    bool is_requeued = self->requeued.serial != 0 && ready.value != 0;
+    return ready.value != GROUP_IN_LINE && !is_requeued;
+}
+
 void lanes_add(struct group *self, uint64_t first, uint64_t last)
 {
     struct range run;
@@ -111,7 +117,7 @@ void lanes_remove(struct group *self, uint64_t first, uint64_t last)
     for (struct lane *lane; (lane = known_from(self, first, last, &run)) != NULL;
          first = run.last + 1) {
         ranges_clear_range(lane->owed, run.first, run.last);
-        ranges_clear_range(lane->fresh, run.first, run.last);
+        self->priorities->served += ranges_clear_range(lane->fresh, run.first, run.last);
     }
 }
 
@@ -193,7 +199,7 @@ struct lanes_sum lanes_sum(const struct group *self)
     return sum;
 }
 
-/* The lanes have exactly the ready messages that are neither unread nor suspects. */
+/* The lanes have exactly the ready messages that are not unread, suspects or requeued. */
 bool lanes_invariant(const struct group *self)
 {
     uint64_t sorted = 0;
@@ -202,7 +208,7 @@ bool lanes_invariant(const struct group *self)
         sorted += ranges_total(lane->owed) + ranges_total(lane->fresh);
     }
     RANGE_EACH (run, self->ready) {
-        for (uint64_t at = run.first; at <= run.last && run.value != GROUP_IN_LINE; at++) {
+        for (uint64_t at = run.first; at <= run.last && lanes_take(self, run); at++) {
             const struct lane *lane = known_from(self, at, at, &found);
             if (lane == NULL
                     ? !ranges_find(self->priorities->unread, at, &found)

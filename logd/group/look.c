@@ -210,7 +210,8 @@ bool group_pending_list(struct group *self, uint64_t after, size_t max, group_pe
 static bool has_work(const struct group *self, uint64_t end)
 {
     if (self->priorities != NULL) {
-        return self->cursor < end || priorities_choose(self) != NULL;
+        return self->cursor < end || priorities_choose(self) != NULL ||
+               (self->requeued.next_end != 0 && ranges_count(self->ready) != 0);
     }
     return ranges_count(self->ready) > 0 ||
            (self->keys != NULL ? keys_want_scan(self, end)

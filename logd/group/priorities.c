@@ -44,6 +44,10 @@ static int64_t claim_of(const struct group *self, const struct lane *lane)
 void priorities_delivering(struct group *self, const struct group_page *page, uint32_t count)
 {
     const struct group_limits *limits = &self->state.limits;
+    if (turns_apply(self)) { /* lanes_remove counts the messages of the lanes */
+        self->priorities->served += page->among == self->requeued.next ? count : 0;
+        return;
+    }
     uint32_t waiting = limits->weight_count != 0 ? weights_waiting(self) : 0;
     for (uint32_t i = 0; i < limits->weight_count; i++) {
         int64_t earned = (waiting >> i & 1) != 0 ? (int64_t) count * limits->weights[i] : 0;
@@ -55,6 +59,9 @@ void priorities_delivering(struct group *self, const struct group_page *page, ui
 struct lane *priorities_choose(const struct group *self)
 {
     struct lane *best = NULL;
+    if (turns_apply(self)) {
+        return turns_next(self).lane;
+    }
     LANE_EACH (lane, self) {
         if (!has_messages(self, lane)) {
             continue;
@@ -136,6 +143,8 @@ bool priorities_next(struct group *self, uint64_t end, struct group_page *page)
         if (ranges_count(page->among) == 0) {
             return false;
         }
+    } else if (turns_apply(self) && turns_next(self).is_requeued) {
+        page->among = self->requeued.next;
     }
     self->priorities->goal = 0;
     return true;
@@ -144,7 +153,11 @@ bool priorities_next(struct group *self, uint64_t end, struct group_page *page)
 void priorities_cut(const struct group *self, struct group_page *page)
 {
     const struct group_limits *limits = &self->state.limits;
-    if (limits->weight_count != 0) {
+    if (turns_apply(self)) {
+        struct turn turn = turns_next(self);
+        page->records_max = (uint32_t) min_u64(page->records_max, turn.count);
+        page->last = min_u64(page->last, turn.last);
+    } else if (limits->weight_count != 0) {
         uint32_t index = weight_index(self, page->priority);
         if (weights_waiting(self) != 1U << index) {
             page->records_max = (uint32_t) min_u64(

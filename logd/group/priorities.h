@@ -39,6 +39,7 @@ struct group_priorities {
     bool is_outrun;       /* records come faster than they are scanned */
 
     int64_t claims[GROUP_WEIGHTS_MAX]; /* how far each weight is below its share */
+    uint64_t served;                   /* instead, for turns.c: the new messages that have left */
 };
 
 #define LANE_EACH(item, group)                                                                     \
@@ -56,6 +57,8 @@ void lanes_destroy(struct group *self);
 struct lane *lanes_get(struct group *self, uint64_t key);
 /* So many fresh messages are enough for a lane. */
 uint64_t lanes_share(const struct group *self);
+/* Do these messages of `ready` belong in a lane? Suspects and requeued ones do not. */
+bool lanes_take(const struct group *self, struct range ready);
 /* These messages have become ready; are no longer ready, or suspects; are settled. */
 void lanes_add(struct group *self, uint64_t first, uint64_t last);
 void lanes_remove(struct group *self, uint64_t first, uint64_t last);
@@ -88,6 +91,20 @@ void priorities_cut(const struct group *self, struct group_page *page);
 void priorities_delivering(struct group *self, const struct group_page *page, uint32_t count);
 /* No member has waited until now, so the next delivery must see all records. */
 void priorities_forget_goal(struct group *self);
+
+/* --- turns.c --- */
+
+struct turn {
+    struct lane *lane; /* NULL: no message may be delivered, or a requeued one is next */
+    bool is_requeued;
+    uint64_t count; /* the turn ends after so many messages, or after the offset `last` */
+    uint64_t last;
+};
+
+/* Do the lanes take turns in this way, instead of by their claims? */
+bool turns_apply(const struct group *self);
+/* Call requeued_mark first. */
+struct turn turns_next(const struct group *self);
 
 /* --- lane_scan.c: as group_scan_begin and so on --- */
 

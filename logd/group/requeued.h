@@ -8,6 +8,7 @@
 #define LOGD_GROUP_REQUEUED_H
 
 #include "common/base/ranges.h"
+#include "logd/group/dues.h"
 
 struct group;
 
@@ -16,6 +17,12 @@ struct group_requeued {
     /* The marks, for serials up to `marked`. The value is the stream's end at the nack. */
     struct ranges *ends;
     uint64_t marked;
+
+    /* Only with priorities. There, new messages are ready too, so `ready` lacks the order. */
+    struct ranges *line; /* the values are those in `ready`; some messages are no longer there */
+    struct group_dues line_dues;
+    struct ranges *next; /* the first of the line, as of requeued_mark */
+    uint64_t next_end;   /* their mark; 0: the line is empty */
 };
 
 /* Move these messages, which are ready, to the back. */

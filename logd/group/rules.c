@@ -28,7 +28,8 @@ unsigned group_rules(const struct group_limits *limits, const struct group_membe
     if (limits->is_queue) {
         /* Only AMQP's quorum queues count crashes. Without a limit, no failure ends a job. */
         bool is_quorum = limits->on_crash == GROUP_CRASH_COUNT;
-        bool is_endless = is_quorum && limits->dlq.max_failed == 0 && !limits->has_priorities;
+        bool is_endless = is_quorum && limits->dlq.max_failed == 0 &&
+                          (!limits->has_priorities || limits->weight_count == 2);
         return rows[ROW_QUEUE] | (is_quorum ? 0U : RULE_LOSS_IS_EXCUSED) |
                (is_endless ? RULE_FAILURES_GO_BACK : 0U);
     }

@@ -210,5 +210,21 @@ def test_without_a_delivery_limit_a_requeued_message_goes_to_the_back(node: Node
         assert wire.numbers(6) == [3, 4, 5, 2, 1, 6]
 
 
+def test_a_quorum_queue_gives_two_high_messages_for_each_older_normal_one(node: Node) -> None:
+    priorities = [0, 4, None, 5, 255, 9, 9, 9, 9, 1, 9]
+    order = [3, 4, 0, 5, 6, 1, 7, 8, 2, 10, 9]
+    with Wire(node) as wire:
+        for name in "got", "consumed", "capped":
+            limit = {"x-max-length": 11} if name == "capped" else {}
+            wire.declare(name, **{"x-queue-type": "quorum"}, **limit)
+            wire.send(*(message(name, n, priority=each) for n, each in enumerate(priorities)))
+            wait_for(lambda: wire.ready(name) == len(order))  # noqa: B023
+        assert drain(wire, "got") == list(map(str, order))
+        store(node, "capped", 11, 12, 13)
+        assert drain(wire, "capped") == list(map(str, order[3:] + [11, 12, 13]))
+        wire.consume("consumed")
+        assert wire.numbers(len(order)) == order
+
+
 if __name__ == "__main__":
     main(globals(), "--amqp-port", "0")

@@ -135,6 +135,8 @@ static void put_headers(const struct amqp_message *message, const struct amqp_ta
     if (priority.size != 0 && priority.data[0] != 0 && target->priority_max != 0) {
         pb_append_varint(headers, RECORD__PRIORITY,
                          min_u64(priority.data[0], target->priority_max));
+    } else if (priority.size != 0 && priority.data[0] > AMQP_NORMAL_PRIORITY_MAX) {
+        pb_append_varint(headers, RECORD__PRIORITY, 1); /* only a quorum queue's group heeds it */
     }
 }
 

@@ -527,6 +527,89 @@ TEST(weights_share_the_deliveries_among_the_priorities_that_wait)
     drop_leader(self);
 }
 
+/* The model of a quorum queue: two lines. `place` counts the publishes and nacks. */
+struct lines {
+    struct waiter {
+        uint64_t offset;
+        uint64_t place;
+    } items[2][4000];
+    size_t first[2];
+    size_t end[2];
+    uint64_t places;
+    uint64_t served;
+};
+
+static void line_up(struct lines *self, size_t priority, uint64_t offset)
+{
+    self->items[priority][self->end[priority]++] = (struct waiter){offset, self->places++};
+}
+
+/* Returns 0 if both lines are empty. */
+static uint64_t take_in_turn(struct lines *self)
+{
+    bool has_normal = self->first[0] < self->end[0];
+    bool has_high = self->first[1] < self->end[1];
+    if (!has_normal && !has_high) {
+        return 0;
+    }
+    bool is_older = self->items[1][self->first[1]].place < self->items[0][self->first[0]].place;
+    size_t priority = has_high && (!has_normal || self->served % 3 != 2 || is_older);
+    self->served++;
+    return self->items[priority][self->first[priority]++].offset;
+}
+
+static void deliver_in_turn(struct world *self, struct lines *lines)
+{
+    struct group_page page;
+    struct range run;
+    if (!next_page(self, &page)) {
+        HOLDS(take_in_turn(lines) == 0, "the group stands still");
+        return;
+    }
+    struct group_page part = page;
+    for (uint64_t left = 1 + below(self, page.records_max);
+         left > 0 && group_ready_from(self->group, &page, part.first, &run); left--) {
+        part.first = run.first;
+        HOLDS(run.first == take_in_turn(lines), "another message is next");
+        (void) group_delivered(self->group, &part, 1, 1);
+        bool fails = below(self, 3) == 0;
+        say(self, page.member, fails ? GROUP_NACK : GROUP_ACK, run.first);
+        if (fails) {
+            line_up(lines, 0, run.first);
+        }
+        part.first++;
+    }
+    (void) next_page(self, &page); /* so the group sees where the stream ends at these nacks */
+}
+
+TEST(a_queue_with_two_weights_delivers_in_rounds_and_requeues_behind_the_normal_messages)
+{
+    static struct lines lines;
+    for (uint64_t round = 0; round < 12; round++) {
+        struct world *self =
+            world_begin(test_seed() + round,
+                        (struct group_spec_view){.priorities = true,
+                                                 .queue = true,
+                                                 .on_crash = RAILGUN__GROUP_SPEC__ON_CRASH__COUNT,
+                                                 .max_waiting = round % 2 == 0 ? 4 : 0});
+        pb_append_varint(&self->weights, GROUP_SPEC__WEIGHTS, 1);
+        pb_append_varint(&self->weights, GROUP_SPEC__WEIGHTS, 2);
+        configure(self);
+        memset(&lines, 0, sizeof lines);
+        for (unsigned step = 0; step < 300; step++) {
+            uint64_t priority = below(self, 2);
+            for (uint64_t left = step < 150 ? below(self, 2 + round / 3) : 0; left > 0; left--) {
+                line_up(&lines, priority, self->end);
+                publish(self, priority, 1);
+            }
+            deliver_in_turn(self, &lines);
+            HOLDS(group_invariant(self->group), "the invariant");
+        }
+        buf_release(&self->weights);
+        drop_leader(self);
+    }
+}
+
 TEST(publishers_that_outrun_the_scan_for_priorities_do_not_stop_deliveries)
 {
     struct world *self = world_begin(1, (struct group_spec_view){.priorities = true});
