@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection
+from itertools import repeat
 from typing import Any
 from urllib.parse import quote
 
@@ -191,8 +192,8 @@ def test_a_framework_finds_the_version_and_sets_a_policy(node: Node) -> None:
         return [queue.get("policy"), queue["effective_policy_definition"], queue["delivery_limit"]]
 
     api = Caller(node)
-    policy = {"pattern": "^sales$", "apply-to": "quorum_queues", "priority": 100,
-              "definition": {"delivery-limit": -1}}
+    policy: dict[str, Any] = {"pattern": "^sales$", "apply-to": "quorum_queues", "priority": 100,
+                              "definition": {"delivery-limit": -1}}
     assert api("overview")["rabbitmq_version"].startswith("4.")
     assert "stream_queue" in names(api("feature-flags")) and api("nodes")[0]["running"]
     api("PUT vhosts/bus", 201)
@@ -226,7 +227,8 @@ def test_a_user_has_just_the_permissions_that_it_was_given(node: Node) -> None:
     app("queues/one", 401)
     assert app("queues") == [] and app("whoami")["name"] == "app@corp"
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda each: root(f"PUT permissions/{each}/app@corp", 201, some), vhosts))
+        list(pool.map(root, [f"PUT permissions/{each}/app@corp" for each in vhosts],
+                      repeat(201), repeat(some)))
     assert root("permissions/one/app@corp") == {"user": "app@corp", "vhost": "one", **some}
     assert names(app("vhosts")) == ["/", *sorted(vhosts)]
     app("PUT queues/one/app-jobs", 201)
@@ -267,7 +269,7 @@ def test_definitions_go_out_and_come_back(node: Node) -> None:
                 for name in sections}
 
     root = root_of(node, "mover")
-    given = {name: [{"vhost": "site", **item}] for name, item in {
+    items: dict[str, dict[str, Any]] = {
         "permissions": {"user": "web", "configure": "", "write": "^in$", "read": ""},
         "policies": {"name": "short", "pattern": "", "apply-to": "queues", "priority": 0,
                      "definition": {"max-length": 5}},
@@ -277,7 +279,8 @@ def test_definitions_go_out_and_come_back(node: Node) -> None:
                       "internal": False, "arguments": {}},
         "bindings": {"source": "in", "destination": "jobs ü", "destination_type": "queue",
                      "routing_key": "#", "arguments": {}},
-    }.items()}
+    }
+    given = {name: [{"vhost": "site", **item}] for name, item in items.items()}
     whole = {**given, "users": [{"name": "web", "password": "web"}]}
     Caller(node)("POST definitions", 401, whole)
     root("POST definitions", 400, {**whole, "parameters": [{"name": "a", "component": "shovel"}]})

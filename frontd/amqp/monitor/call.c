@@ -17,10 +17,8 @@
 #include "frontd/login/passwords.h"
 #include "frontd/session/audit.h"
 
-enum {
-    BODY_BYTES_MAX = 32 << 20, /* enough for the largest message in base64 */
-    BODY_VALUES_MAX = 100000,  /* each takes about 100 bytes once it is parsed */
-};
+/* A body is parsed in one step, at about 50 MB a second. Each value then takes about 100 bytes. */
+enum { BODY_BYTES_MAX = 4 << 20, BODY_VALUES_MAX = 100000, LARGE_BODY_BYTES_MAX = 20 << 20 };
 
 /* --- responses --- */
 
@@ -239,7 +237,9 @@ static void on_hello(struct web_call *web, const struct gateway_answer *answer)
     if (strcmp(call->route->method, "GET") == 0) {
         start_route(call);
     } else {
-        web_collect_body(web, BODY_BYTES_MAX, "the limit of this API");
+        bool is_large = (call->route->flags & MANAGE_LARGE_BODY) != 0;
+        web_collect_body(web, is_large ? LARGE_BODY_BYTES_MAX : BODY_BYTES_MAX,
+                         "the limit of this route");
         web_pause_body(web, false);
     }
 }

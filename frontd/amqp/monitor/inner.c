@@ -200,6 +200,9 @@ static void on_event(void *ud, unsigned events)
     } else if (count == 0 || (errno != EAGAIN && errno != EINTR)) {
         manage_refuse(call, 503, "the AMQP gateway has closed the connection");
     }
+    /* Many callers may take large messages at once. */
+    call->is_over |= !web_keep_body(call->web, self->out.capacity + self->body.capacity +
+                                                   self->json.size + call->messages.json.size);
     if (call->is_over) {
         loop_fd_remove(&self->watch);
         return;
