@@ -17,14 +17,16 @@ const manual = "docs/reference/amqp-differences.md"
 
 // The rules for the rows that any story may meet. The other rows have scenes.
 var accepted = map[string]func(s *story, path string, ours, theirs facts) bool{
-	"hints": func(_ *story, path string, ours, theirs facts) bool {
+	"texts": func(_ *story, path string, ours, theirs facts) bool {
+		if strings.HasSuffix(path, "xpiration") {
+			return strings.Replace(ours[path], paddedTime, paddedTime[1:], 1) == theirs[path]
+		}
 		return strings.HasSuffix(path, "error") && strings.HasPrefix(ours[path], theirs[path]+": ")
 	},
-	"expiration": func(_ *story, path string, ours, theirs facts) bool {
-		return strings.HasSuffix(path, "xpiration") &&
-			strings.Replace(ours[path], paddedTime, paddedTime[1:], 1) == theirs[path]
-	},
 	"quorum queues": func(s *story, path string, ours, theirs facts) bool {
+		if strings.HasSuffix(theirs["error"], "received 'quorum' but current is 'classic'") {
+			return ours.ok() && !strings.Contains(s.history[len(s.history)-1].what, "x-queue-type")
+		}
 		return strings.HasPrefix(s.name, "quorum") && path == "queue0.consumers" &&
 			ours.number(path) == len(s.channels[len(s.channels)-1].consumers) &&
 			theirs.number(path) > ours.number(path)

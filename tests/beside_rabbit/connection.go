@@ -78,9 +78,11 @@ type connection struct {
 
 func (s *story) port() int { return s.round.ports[s.IntN(60)%len(s.round.ports)] }
 
-func (s *story) connect() *connection {
+func (s *story) connect() *connection { return s.connectTo(s.round.vhost) }
+
+func (s *story) connectTo(vhost string) *connection {
 	c := &connection{story: s, port: s.port(),
-		config: amqp.Config{Vhost: s.round.vhost, FrameSize: pick(s, 8192, 131072)}}
+		config: amqp.Config{Vhost: vhost, FrameSize: pick(s, 8192, 131072)}}
 	c.dial()
 	s.connections = append(s.connections, c)
 	return c

@@ -20,7 +20,7 @@ const unsupported = "406 PRECONDITION_FAILED - .* is not supported by Railgun.*"
 var quorum = table{"x-queue-type": "quorum"}
 
 var scenes = []scene{
-	{"server", "RabbitMQ", "Railgun", func(c *channel, _ string) string {
+	{"texts", "RabbitMQ", "Railgun", func(c *channel, _ string) string {
 		return fmt.Sprint(c.connection.Properties["product"])
 	}},
 	{"turns", "5:5", `\d+:\d+`, func(c *channel, queue string) string {
@@ -79,16 +79,7 @@ var scenes = []scene{
 		}
 		return c.take(queue, 2, true)
 	}},
-	{"quorum queues", "urgent", "plain", func(c *channel, queue string) string {
-		c.declare(queue, durable, quorum)
-		c.store(queue, "plain")
-		m := c.story.message()
-		m.Body, m.Priority = []byte("urgent"), 9
-		c.publish("", queue, false, m)
-		c.sync()
-		return c.take(queue, 1, true)
-	}},
-	{"dead letters", "ba", "ab", func(c *channel, queue string) string {
+	{"turns", "ba", "ab", func(c *channel, queue string) string {
 		dead, _ := c.declare(queue+".dead", durable, nil)
 		c.declare(queue, durable, deadLettersTo(dead, table{}))
 		c.store(queue, "a")
@@ -131,8 +122,8 @@ var scenes = []scene{
 		tx.commit()
 		return c.count(queue)["ready"]
 	}},
-	{"management API", "200", "404", func(c *channel, _ string) string {
-		status, _ := askMonitor(c.connection.port, "GET", "exchanges")
+	{"management API", "200", "501", func(c *channel, _ string) string {
+		status, _ := askMonitor(c.connection.port, "GET", "channels")
 		return fmt.Sprint(status)
 	}},
 	refusal(table{"x-queue-type": "stream"}, nil),

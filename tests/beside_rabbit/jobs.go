@@ -79,14 +79,19 @@ func txStory(s *story) {
 	w.work(40, w.get, publish, publish, (*channel).commit, (*channel).commit, (*channel).rollback)
 }
 
-func quorumStory(s *story) {
-	// RabbitMQ's quorum queues share a log, so a confirm of one follows the others' earlier work.
+// useQuorumQueues lets each look wait for RabbitMQ's quorum queues. They share a log, so a confirm
+// of one follows the others' earlier work.
+func (s *story) useQuorumQueues() {
 	fence := s.connect().channelWith("confirm")
 	name, _ := fence.declare(s.name+".fence", durable, quorum)
 	s.flush = func() {
 		fence.store(name, "")
 		time.Sleep(5 * time.Millisecond) // they may read a message from the disk in the background
 	}
+}
+
+func quorumStory(s *story) {
+	s.useQuorumQueues()
 	args := table{"x-queue-type": "quorum"}
 	if !s.oneIn(4) {
 		args["x-delivery-limit"] = pick(s, 0, 1, 2, 3)

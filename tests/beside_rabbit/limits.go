@@ -112,15 +112,37 @@ func retryStory(s *story) {
 // A queue with a limit shares an exchange with one that has none. Held messages do not count.
 func fullStory(s *story) {
 	c, tx := s.connect().channelWith("confirm"), s.connect().channelWith("tx")
-	args := pick(s, table{"x-max-length": 1 + s.IntN(4)}, table{"x-max-length-bytes": 2 + s.IntN(9)})
+	args := pick(s, table{"x-max-length": s.IntN(5)}, table{"x-max-length-bytes": s.IntN(11)},
+		table{"x-max-length": 1 + s.IntN(2), "x-max-length-bytes": s.IntN(4)})
 	args["x-overflow"] = pick(s, "reject-publish", "reject-publish-dlx", "drop-head")
 	small := s.queue(".small", deadLettersTo(s.queue(".dead", nil), args))
 	c.declareExchange(s.name, "fanout", durable, nil)
 	c.bind(binding{From: s.name, To: small})
 	c.bind(binding{From: s.name, To: s.queue(".large", nil)})
 	get := func() { c.get(small, s.oneIn(2)) }
-	s.wander(15, get, get,
+	worker := s.connect().channel()
+	worker.qos(1+s.IntN(prefetchMax), false)
+	s.wander(20, get, get,
 		func() { c.purge(small) },
+		func() {
+			if len(worker.consumers) == 0 {
+				worker.consume(small, flags{}, nil)
+			} else {
+				worker.cancel()
+			}
+		},
+		func() {
+			if holder := pick(s, c, worker); len(holder.held) > 0 {
+				holder.answer(pick(s, "ack", "requeue"), holder.held[0].DeliveryTag, false)
+				holder.sync()
+			}
+		},
+		func() {
+			m := s.message()
+			m.Body = m.Body[len(m.Body)-1:] // for the smallest limits
+			c.publish("", small, false, m)
+			c.sync()
+		},
 		func() {
 			pick(s, get, func() { c.purge(small) })()
 			c.fill(small, 1)

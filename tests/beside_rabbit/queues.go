@@ -81,3 +81,18 @@ func queueStory(s *story) {
 		}
 	})
 }
+
+// In a vhost whose default type is quorum, a second declare shows which type a queue has got.
+func typedStory(s *story) {
+	c := s.connectTo(typedVhost).channel()
+	types := []table{nil, nil, {"x-queue-type": "classic"}, quorum}
+	s.wander(3, func() {
+		name := fmt.Sprint(s.name, ".", len(s.history))
+		f := flags{Durable: !s.oneIn(4), AutoDelete: s.oneIn(4), Exclusive: s.oneIn(4)}
+		if _, ok := c.declare(name, f, pick(s, types...)); ok {
+			c.declare(name, f, pick(s, types...))
+			c.declare(name, f, pick(s, types...))
+			c.delete(name, flags{})
+		}
+	})
+}

@@ -22,6 +22,9 @@ import (
 // As long as "/", because the words of an error are cut at 255 bytes.
 const rabbitVhost = "r"
 
+// On both servers, the default queue type of this vhost is quorum.
+const typedVhost, typedDefault = "typed", `"default_queue_type": "quorum"`
+
 type round struct {
 	logs      string // each node adds -N.log
 	ports     []int
@@ -53,10 +56,12 @@ func playOnRabbit(names []string, scripts map[string][]event, leisure time.Durat
 	if names == nil {
 		return nil
 	}
-	askMonitor(rabbitPort, "DELETE", "vhosts/"+rabbitVhost)
-	status, answer := askMonitor(rabbitPort, "PUT", "vhosts/"+rabbitVhost)
-	if status != http.StatusCreated {
-		panic(fmt.Sprint("RabbitMQ has made no vhost: ", status, answer))
+	for vhost, body := range map[string]string{rabbitVhost: "", typedVhost: typedDefault} {
+		askMonitor(rabbitPort, "DELETE", "vhosts/"+vhost)
+		status, answer := askMonitor(rabbitPort, "PUT", "vhosts/"+vhost, "{", body, "}")
+		if status != http.StatusCreated {
+			panic(fmt.Sprint("RabbitMQ has made no vhost: ", status, answer))
+		}
 	}
 	r := &round{ports: []int{rabbitPort}, vhost: rabbitVhost, leisure: leisure}
 	return r.play(names, scripts, func() {})
@@ -84,6 +89,10 @@ func replay(nodes, attempt int, names []string, scripts map[string][]event) []*s
 		Folder: filepath.Join(folder, name), Logs: filepath.Join(logs, name)}, programs)
 	cluster.Start()
 	defer cluster.Close()
+	definitions := filepath.Join(folder, "definitions.json")
+	Check(os.WriteFile(definitions, fmt.Appendf(nil,
+		`{"vhosts": [{"name": %q, "metadata": {%s}}]}`, typedVhost, typedDefault), 0o600))
+	cluster.Ask("amqp import " + definitions)
 
 	dice := rand.New(rand.NewPCG(uint64(seed), uint64(nodes)))
 	faults := []string{"none", "stop-logd", "kill-logd", "kill-logd", "kill-raftd"}

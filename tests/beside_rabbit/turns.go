@@ -6,7 +6,11 @@ import "fmt"
 
 // The workers have different priorities, so each message has only one right consumer.
 func standbyStory(s *story) {
-	jobs, publisher := s.queue("", nil), s.connect().channelWith("confirm")
+	args := pick(s, nil, quorum)
+	if args != nil {
+		s.useQuorumQueues()
+	}
+	jobs, publisher := s.queue("", args), s.connect().channelWith("confirm")
 	var workers []*channel
 	for _, priority := range s.Perm(3) {
 		c := s.connect().channel()
@@ -25,7 +29,45 @@ func standbyStory(s *story) {
 	})
 }
 
-// The servers hash differently. So only one queue at a time is bound to the exchange.
+// A quorum queue has two priorities, and may requeue to the back. Each step has a new queue,
+// because the place in a round and the order of requeued messages do not outlast a leader.
+func roundStory(s *story) {
+	s.useQuorumQueues()
+	c := s.connect().channelWith("confirm")
+	s.wander(1, func() {
+		args := pick(s, table{}, table{"x-delivery-limit": -1}, table{"x-delivery-limit": -1},
+			table{"x-max-length": 5})
+		args["x-queue-type"] = "quorum"
+		jobs := s.queue(fmt.Sprint(".", len(s.history)), args)
+		publish := func() {
+			m := s.message()
+			m.Priority = pick[uint8](s, 0, 0, 4, 5, 9, 200)
+			c.publish("", jobs, false, m)
+			c.sync()
+			s.settle()
+		}
+		for range 8 {
+			publish()
+		}
+		for range 10 {
+			if job, found := c.get(jobs, false); found {
+				c.answer(pick(s, "ack", "requeue"), job.DeliveryTag, false)
+				c.sync()
+				s.settle()
+			}
+			if s.ready(0) < 3 || s.oneIn(2) { // Railgun begins a new round in an empty queue
+				publish()
+			}
+		}
+		s.queues = nil
+		c.consume(jobs, flags{NoAck: true}, nil)
+		s.settle()
+		c.cancel()
+	})
+}
+
+// The servers hash differently. So either only one queue at a time is bound to the exchange, or the
+// story compares only that each message reaches one queue.
 func hashStory(s *story) {
 	n := newNetwork(s, s.name)
 	declare := func(args table) bool {
@@ -36,6 +78,13 @@ func hashStory(s *story) {
 		declare(nil)
 	}
 	n.headers = func() table { return pick(s, nil, table{"own": 1}, table{"CC": []any{"c"}}) }
+	if s.countsOnly = s.oneIn(3); s.countsOnly {
+		for _, target := range n.targets {
+			n.builder.bind(binding{s.name, target, fmt.Sprint(1 + s.IntN(5)), nil, false})
+		}
+		s.wander(15, n.publish)
+		return
+	}
 	s.wander(15, n.publish, func() {
 		weight := pick(s, fmt.Sprint(1+s.IntN(20)), pick(s, "+2", "007", "0", "-1", "", "a", "1.5"))
 		b := binding{s.name, pick(s, n.targets...), weight, nil, false}
