@@ -298,8 +298,12 @@ static void plan_user(struct definitions *file, struct users *users, const json_
         WITH(earlier_rules, false), /* so it may have no rights at all */
     };
     request.n_rules = split_rules(buf_span(&grant->rules), rules);
-    problem = problem != NULL ? problem : amqp_user_take_password(item, &room, &request);
-    problem = problem != NULL ? problem : plan_request(file, users, grant->vhost, &request);
+    if (problem == NULL) {
+        problem = amqp_user_take_password(item, &room, &request);
+    }
+    if (problem == NULL) {
+        problem = plan_request(file, users, grant->vhost, &request);
+    }
     if (request.n_bindings == 0) {
         definitions_remark(
             file,

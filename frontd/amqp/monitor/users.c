@@ -265,6 +265,10 @@ static unsigned plan_user(struct manage_call *call, struct definitions *file)
     struct password_room room = {0};
     const char *given = or_empty(web_param(call->web, "USER"));
     const char *problem = amqp_user_put_name(users_of(call), given, &name);
+    if (problem != NULL) {
+        manage_refuse(call, 400, "%s", problem);
+        return 204;
+    }
     const Railgun__User *user = users_find(users_of(call), buf_span(&name));
     buf_printf(&login, "password:%s", given);
     Railgun__UserBinding binding = {MESSAGE(user_binding), .name = borrowed(buf_text(&login))};
@@ -276,7 +280,7 @@ static unsigned plan_user(struct manage_call *call, struct definitions *file)
                                .roles = &(char *){borrowed("root")},
                                .bindings = &(Railgun__UserBinding *){&binding},
                                WITH(earlier_rules, false)};
-    problem = problem != NULL ? problem : amqp_user_take_password(call->body, &room, &request);
+    problem = amqp_user_take_password(call->body, &room, &request);
     if (problem != NULL) {
         manage_refuse(call, 400, "%s", problem);
     } else if (user == NULL) {
