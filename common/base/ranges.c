@@ -6,7 +6,7 @@
  * number of a leaf past the next separator raises that separator, too. A full node is split in the
  * middle, except the last one: because offsets mostly grow, it stays full, and a new node after it
  * takes the new ranges. A node that is three quarters empty is merged with a neighbour. A map of
- * few ranges is a single leaf. */
+ * few ranges is a single leaf, which is allocated with the first range. */
 #include "common/base/ranges.h"
 
 #include <string.h>
@@ -213,9 +213,12 @@ uint64_t ranges_total(const struct ranges *self)
 
 /* --- creating and freeing --- */
 
-static void ranges_plant(struct ranges *self)
+/* The leaf of all new and cleared maps. Nothing writes to it. Most maps of an idle group are empty,
+ * and a leaf is 16 times as large as its map. */
+static struct leaf no_ranges;
+
+static void ranges_plant(struct ranges *self, struct leaf *leaf)
 {
-    struct leaf *leaf = MEM_NEW(struct leaf);
     *self = (struct ranges){.root = leaf, .lowest = leaf, .highest = leaf};
 }
 
@@ -228,13 +231,15 @@ static void node_free(void *node, unsigned height)
             node_free(inner->children[i], height - 1);
         }
     }
-    mem_free(node);
+    if (node != &no_ranges) {
+        mem_free(node);
+    }
 }
 
 struct ranges *ranges_new(void)
 {
     struct ranges *self = MEM_NEW(struct ranges);
-    ranges_plant(self);
+    ranges_plant(self, &no_ranges);
     return self;
 }
 
@@ -249,7 +254,7 @@ void ranges_destroy(struct ranges **self)
 void ranges_clear(struct ranges *self)
 {
     node_free(self->root, self->height);
-    ranges_plant(self);
+    ranges_plant(self, &no_ranges);
 }
 
 /* --- growing --- */
@@ -608,6 +613,9 @@ static bool ranges_append(struct ranges *self, uint64_t first, uint64_t last, ui
 void ranges_set(struct ranges *self, uint64_t first, uint64_t last, uint64_t value)
 {
     INVARIANT(first <= last);
+    if (self->root == &no_ranges) {
+        ranges_plant(self, MEM_NEW(struct leaf));
+    }
     if (ranges_append(self, first, last, value) || ranges_set_in_leaf(self, first, last, value)) {
         return;
     }

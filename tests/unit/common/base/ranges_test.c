@@ -34,6 +34,22 @@ TEST(ranges_are_empty_at_first)
     ck_assert_ptr_null(ranges);
 }
 
+TEST(empty_maps_stay_apart)
+{
+    struct ranges *used CLOSED_BY(ranges_destroy) = ranges_new();
+    struct ranges *empty CLOSED_BY(ranges_destroy) = ranges_new();
+    struct range range;
+    for (uint64_t round = 1; round <= 2; round++) {
+        ranges_set(used, 1, 5, round);
+        check_lowest(used, 1, 5, round);
+        ck_assert(!ranges_find_from(empty, 0, &range));
+        ranges_clear(used);
+        ranges_clear(empty);
+        ck_assert(!ranges_find_from(used, 0, &range));
+        ck_assert(ranges_invariant(used) && ranges_invariant(empty));
+    }
+}
+
 TEST(neighbouring_ranges_with_equal_values_become_one)
 {
     struct ranges *ranges CLOSED_BY(ranges_destroy) = ranges_new();
