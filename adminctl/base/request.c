@@ -58,43 +58,67 @@ static void note_old_list(const ProtobufCMessage *answer)
     }
 }
 
-int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessage **ret_answer,
-                Railgun__Error **ret_refusal)
+/* The field of Frame that carries the request. */
+static const ProtobufCFieldDescriptor *request_field(const ProtobufCMessage *request)
 {
     const ProtobufCFieldDescriptor *field = railgun__frame__descriptor.fields;
-    LOCAL_MESSAGE(ProtobufCMessage, unwanted);
-    LOCAL_BUF(packed);
-    uint32_t answer_field = 0;
-    void *body = NULL;
-    size_t size = 0;
     while (field->descriptor != request->descriptor) {
         field++;
         INVARIANT(field + 1 <
                   railgun__frame__descriptor.fields + railgun__frame__descriptor.n_fields);
     }
-    const ProtobufCFieldDescriptor *expected = /* hot answers have low numbers */
-        field->id == FRAME__READ ? field_named(&railgun__frame__descriptor, span_of("read_ok"))
-                                 : field + 1;
-    ret_answer = ret_answer != NULL ? ret_answer : &unwanted;
+    return field;
+}
+
+/* The field of Frame that carries the answer. Hot answers have low numbers. */
+static const ProtobufCFieldDescriptor *answer_field_of(const ProtobufCMessage *request)
+{
+    const ProtobufCFieldDescriptor *field = request_field(request);
+    return field->id == FRAME__READ ? field_named(&railgun__frame__descriptor, span_of("read_ok"))
+                                    : field + 1;
+}
+
+int ask_for_bytes(struct ctl *ctl, const ProtobufCMessage *request, struct buf *answer,
+                  Railgun__Error **ret_refusal)
+{
+    LOCAL_BUF(packed);
+    uint32_t answer_field = 0;
+    void *body = NULL;
+    size_t size = 0;
     if (ret_refusal != NULL) {
         *ret_refusal = NULL;
     }
     scan_pack(&packed, request);
-    int error = rg_raw_request(ctl->client, field->id, packed.data, packed.size, &answer_field,
-                               &body, &size);
+    int error = rg_raw_request(ctl->client, request_field(request)->id, packed.data, packed.size,
+                               &answer_field, &body, &size);
     if (error < 0 && body != NULL && answer_field == FRAME__ERROR && ret_refusal != NULL) {
         /* If the Error cannot be parsed, *ret_refusal stays NULL. */
         (void) SCAN_UNPACK(span_make(body, size), railgun__error, ret_refusal);
-    } else if (error == 0 && answer_field != expected->id) {
+    } else if (error == 0 && answer_field != answer_field_of(request)->id) {
         error = ERR_PROTOCOL;
     } else if (error == 0) {
-        error = scan_unpack(span_make(body, size), expected->descriptor, &scan_own, ret_answer);
+        buf_set(answer, span_make(body, size));
     }
+    rg_free(body);
+    return error;
+}
+
+int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessage **ret_answer,
+                Railgun__Error **ret_refusal)
+{
+    LOCAL_MESSAGE(ProtobufCMessage, unwanted);
+    LOCAL_BUF(answer);
+    int error = ask_for_bytes(ctl, request, &answer, ret_refusal);
+    if (error != 0) {
+        return error;
+    }
+    ret_answer = ret_answer != NULL ? ret_answer : &unwanted;
+    error =
+        scan_unpack(buf_span(&answer), answer_field_of(request)->descriptor, &scan_own, ret_answer);
     if (error == 0) {
         note_unconfirmed(*ret_answer);
         note_old_list(*ret_answer);
     }
-    rg_free(body);
     return error;
 }
 

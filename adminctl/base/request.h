@@ -28,6 +28,9 @@ int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessa
                 Railgun__Error **ret_refusal);
 #define ASK_QUIETLY(ctl, request, ret_answer, ret_refusal)                                         \
     ask_quietly((ctl), &(request)->base, (ProtobufCMessage **) (void *) (ret_answer), (ret_refusal))
+/* Like ask_quietly, but leaves the answer encoded and unchecked, for a view. */
+int ask_for_bytes(struct ctl *ctl, const ProtobufCMessage *request, struct buf *answer,
+                  Railgun__Error **ret_refusal);
 /* Print the error of ask_quietly, unless it is 0. Returns the exit code. */
 int ask_explain(struct ctl *ctl, int error, const Railgun__Error *refusal, const char *what);
 

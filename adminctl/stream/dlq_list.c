@@ -1,6 +1,5 @@
 /* dlq ls: the dead letters of a group, a stream or a namespace, each with the beginning of its
  * record. A record that cannot be read must not hide its dead letter. */
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "common/base/err.h"
@@ -9,6 +8,8 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/words.h"
+#include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 
 #include "adminctl/base/listing.h"
 #include "adminctl/base/namespaces.h"
@@ -32,6 +33,7 @@ struct letters {
     struct hash64 *unreadable; /* a set: hashes of the names of streams in this namespace */
     uint64_t left;
     bool has_more;
+    bool is_short;    /* the list is for a person */
     bool is_restored; /* the current stream, maybe under another name than its copies have */
     bool has_group;   /* the one that the user has named */
     int exit_code;    /* of the first group that was left out */
@@ -60,27 +62,31 @@ struct search {
     struct row **end;
 };
 
-static bool has_header(const Railgun__Record *record, const char *name, const char *value)
+/* After a repair, the dead-letter stream has used its offsets again. */
+static bool is_copy(const struct search *self, const struct row *row,
+                    const struct batch_record *record)
 {
-    for (size_t i = 0; i < record->n_headers; i++) {
-        if (strcmp(or_empty(record->headers[i]->name), name) == 0) {
-            return span_is(bytes_of(record->headers[i]->value), value);
+    struct span stream = {0};
+    struct span group = {0};
+    struct span offset = {0};
+    struct span rest = record->raw;
+    for (struct span name, value; batch_header_next(&rest, &name, &value) == 1;) {
+        struct span *wanted = span_is(name, "rg-dlq-stream")   ? &stream
+                              : span_is(name, "rg-dlq-group")  ? &group
+                              : span_is(name, "rg-dlq-offset") ? &offset
+                                                               : NULL;
+        if (wanted != NULL && wanted->data == NULL) {
+            *wanted = value;
         }
     }
-    return false;
+    uint64_t number = 0;
+    return (self->letters->is_restored || span_is(stream, self->request->stream)) &&
+           span_is(group, self->request->group) && str_to_u64(offset, &number) == 0 &&
+           number == row->letter->offset;
 }
 
-/* After a repair, the dead-letter stream has used its offsets again. */
-static bool is_copy(const struct search *self, const struct row *row, const Railgun__Record *record)
-{
-    return (self->letters->is_restored ||
-            has_header(record, "rg-dlq-stream", self->request->stream)) &&
-           has_header(record, "rg-dlq-group", self->request->group) &&
-           has_header(record, "rg-dlq-offset", STR_FORMAT(24, "%" PRIu64, row->letter->offset));
-}
-
-static void take_record(const struct search *self, struct row *row, const Railgun__Record *record,
-                        uint64_t ts_us)
+static void take_record(const struct search *self, struct row *row,
+                        const struct batch_record *record, uint64_t ts_us)
 {
     size_t shown = output_is_json(self->letters->out) ? JSON_BYTES : CELL_BYTES;
     if (self->seeks_copies && !is_copy(self, row, record)) {
@@ -88,9 +94,9 @@ static void take_record(const struct search *self, struct row *row, const Railgu
     }
     row->is_found = true;
     row->ts_us = self->seeks_copies ? ts_us : 0;
-    row->bytes = record->payload.len;
-    words_begin(&row->key, bytes_of(record->key), shown);
-    words_begin(&row->payload, bytes_of(record->payload), shown);
+    row->bytes = record->payload.size;
+    words_begin(&row->key, record->key, shown);
+    words_begin(&row->payload, record->payload, shown);
 }
 
 /* Does this row of the search seek an offset of `stream` below `end`? */
@@ -100,16 +106,24 @@ static bool seeks_below(const struct search *self, struct row *const *row, const
     return row != self->end && (*row)->offset < end && strcmp((*row)->stream, stream) == 0;
 }
 
-static void take_page(struct search *self, const char *stream, const Railgun__ReadOk *page)
+static void take_page(struct search *self, const char *stream, struct read_ok_view page)
 {
-    size_t count = page->batch != NULL && page->n_times != 0 ? page->batch->n_records : 0;
-    uint64_t offset = page->base_offset;
-    for (size_t i = 0, mark = 0; i < count; i++, offset++) {
-        offset += i < page->n_skips ? page->skips[i] : 0;
-        mark += mark + 1 < page->n_times && page->times[mark + 1]->after <= i;
+    struct time_mark_view next_mark = {0};
+    struct batch_record record;
+    uint64_t offset = page.base_offset;
+    uint64_t ts_us = 0;
+    for (uint32_t i = 0; batch_next(&page.batch, &record) == 1; i++, offset++) {
+        uint64_t skip = 0;
+        offset += view_next_number(&page.skips, &skip) ? skip : 0;
+        for (struct span mark; next_mark.after <= i;) {
+            ts_us = next_mark.ts_us;
+            next_mark = view_next_bytes(&page.times, &mark)
+                            ? time_mark_view(mark)
+                            : (struct time_mark_view){.after = UINT32_MAX};
+        }
         for (; seeks_below(self, self->next, stream, offset + 1); self->next++) {
             if ((*self->next)->offset == offset) {
-                take_record(self, *self->next, page->batch->records[i], page->times[mark]->ts_us);
+                take_record(self, *self->next, &record, ts_us);
             }
         }
     }
@@ -119,7 +133,7 @@ static void take_page(struct search *self, const char *stream, const Railgun__Re
  * stream has no further record for a row. */
 static uint64_t read_page(struct search *self, const char *stream)
 {
-    LOCAL_MESSAGE(Railgun__ReadOk, page);
+    LOCAL_BUF(answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     uint64_t hash = hash_bytes(span_of(stream), 0);
     if (hash64_get(self->letters->unreadable, hash) != NULL) {
@@ -138,10 +152,11 @@ static uint64_t read_page(struct search *self, const char *stream)
                              WITH(max_records, (uint32_t) (last - first + 1)),
                              WITH(max_bytes, READ_BYTES),
                              WITH(takes_skips, true)};
-    int error = ASK_QUIETLY(self->letters->ctl, &request, &page, &refusal);
+    int error = ask_for_bytes(self->letters->ctl, &request.base, &answer, &refusal);
     if (error == 0) {
+        struct read_ok_view page = read_ok_view(buf_span(&answer));
         take_page(self, stream, page);
-        return page->next_offset < page->end_offset ? page->next_offset : UINT64_MAX;
+        return page.next_offset < page.end_offset ? page.next_offset : UINT64_MAX;
     }
     if (error == ERR_OUT_OF_RANGE && refusal != NULL) {
         return first < refusal->first_offset ? refusal->first_offset : UINT64_MAX;
@@ -200,12 +215,15 @@ static void put_row(struct letters *self, const Railgun__DeadLetters *request,
     const char *state = letter->dlq_offset == 0 ? "dying" : "dead";
     output_object(out, NULL);
     output_number(out, "offset", letter->offset);
-    output_text(out, "state",
-                span_of(letter->dlq_offset != 0 && listing_is_short(self->ctl) ? "" : state));
+    output_text(out, "state", span_of(letter->dlq_offset != 0 && self->is_short ? "" : state));
     output_number(out, "dlq_offset", letter->dlq_offset);
     output_text(out, "dlq_stream", span_of(row->dlq_stream));
-    report_columns(out, &letter->base, "reason failed attempts last_error");
-    report_columns(out, &request->base, "stream group");
+    output_text(out, "reason", span_or_empty(letter->reason));
+    output_number(out, "failed", letter->failed);
+    output_number(out, "attempts", letter->attempts);
+    output_text(out, "last_error", span_or_empty(letter->last_error));
+    output_text(out, "stream", span_of(request->stream));
+    output_text(out, "group", span_of(request->group));
     words_put_time(out, "time", row->ts_us);
     report_bytes_if(out, "bytes", row->is_found, row->bytes);
     put_beginning(out, "key", row->is_found ? &row->key : NULL);
@@ -315,7 +333,10 @@ static int list_namespace(struct ctl *ctl, void *ud)
 
 static int dlq_ls(struct ctl *ctl)
 {
-    struct letters self = {.ctl = ctl, .out = report_list(ctl), .left = given_limit};
+    struct letters self = {.ctl = ctl,
+                           .out = report_list(ctl),
+                           .left = given_limit,
+                           .is_short = listing_is_short(ctl)};
     int result = listing_each_namespace(ctl, list_namespace, &self);
     if (result != 0) {
         output_discard(&self.out);

@@ -35,7 +35,7 @@ static struct node *field_of(const struct node *row, struct span name)
 
 static bool is_unknown(const struct node *field)
 {
-    return field == NULL || (field->type == NODE_RAW && span_is(buf_span(&field->text), "null"));
+    return field == NULL || (field->type == NODE_RAW && span_is(field->text, "null"));
 }
 
 /* --- the short form --- */
@@ -53,7 +53,7 @@ static bool says_something(const struct node *rows, struct span name)
         if (is_unknown(field)) {
             continue;
         }
-        struct span text = buf_span(&field->text);
+        struct span text = field->text;
         const char *usual = field->type == NODE_RAW ? "0" : span_is(name, "state") ? "ok" : "";
         if (field->first != NULL || (text.size != 0 && !span_is(text, usual))) {
             return true;
@@ -62,9 +62,11 @@ static bool says_something(const struct node *rows, struct span name)
     return false;
 }
 
-/* Fill a new field with the content of an old one. */
-static void field_move(struct node *to, struct node *from, struct choice choice, uint64_t now_us)
+/* Fill the output's newest field with the content of an old field. */
+static void field_move(struct output *self, struct node *from, struct choice choice,
+                       uint64_t now_us)
 {
+    struct node *to = self->open->last;
     uint64_t value = 0;
     to->type = from->type;
     to->first = from->first;
@@ -74,16 +76,16 @@ static void field_move(struct node *to, struct node *from, struct choice choice,
     for (struct node *child = to->first; child != NULL; child = child->next) {
         child->parent = to;
     }
-    buf_set(&to->text, buf_span(&from->text));
-    bool is_number = str_to_u64(buf_span(&to->text), &value) == 0;
+    to->text = from->text;
+    bool is_number = str_to_u64(to->text, &value) == 0;
     if (is_number && has_flag(choice, 'n')) {
-        buf_append_text(&to->human, COUNT_TEXT(value));
+        to->human = output_keep(self, span_of(COUNT_TEXT(value)));
     } else if (is_number && has_flag(choice, 't')) {
         uint64_t age_ms = now_us > value ? (now_us - value) / 1000 : 0;
-        buf_append_text(&to->human,
-                        age_ms < 2000 ? "now" : STR_FORMAT(48, "%s ago", AGE_TEXT(age_ms)));
+        to->human = output_keep(
+            self, span_of(age_ms < 2000 ? "now" : STR_FORMAT(48, "%s ago", AGE_TEXT(age_ms))));
     } else {
-        buf_set(&to->human, buf_span(&from->human));
+        to->human = from->human;
     }
 }
 
@@ -92,10 +94,8 @@ void output_choose(struct output *self, const char *form, uint64_t now_us)
     enum { CHOICES_MAX = 32 };
     struct choice chosen[CHOICES_MAX];
     size_t count = 0;
-    struct output *old = output_new(self->format);
-    old->root = self->root;
+    const struct node *rows = self->root;
     self->root = self->open = NULL;
-    const struct node *rows = old->root;
     if (rows->type == NODE_LIST) {
         rows = rows->first;
         output_list(self, NULL);
@@ -111,12 +111,11 @@ void output_choose(struct output *self, const char *form, uint64_t now_us)
             char title[64];
             if (field != NULL && str_copy(title, sizeof(title), chosen[i].title) == 0) {
                 output_text(self, title, span_of(""));
-                field_move(self->open->last, field, chosen[i], now_us);
+                field_move(self, field, chosen[i], now_us);
             }
         }
         output_end(self);
     }
-    output_discard(&old);
 }
 
 static size_t table_width(const struct node *rows)
@@ -230,7 +229,7 @@ bool output_sort(struct output *self, const char *column, const char *form, stru
         struct node *field = field_of(row, buf_span(&name));
         all[count] = (struct sorted){.row = row, .direction = is_reversed ? -1 : 1, .place = count};
         if (!is_unknown(field)) {
-            all[count].text = buf_text(&field->text);
+            all[count].text = (const char *) field->text.data;
             all[count].is_number =
                 field->type == NODE_RAW && !isalpha((uint8_t) all[count].text[0]);
         }

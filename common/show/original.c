@@ -38,8 +38,8 @@ void original_replace_groups(struct output *out)
         for (struct node *field = row->first; field != NULL; field = field->next) {
             LOCAL_BUF(name);
             if (strcmp(or_empty(field->name), "group") == 0 &&
-                original_of_group(buf_span(&field->text), &name)) {
-                buf_set(&field->text, buf_span(&name));
+                original_of_group(field->text, &name)) {
+                field->text = output_keep(out, buf_span(&name));
             }
         }
     }

@@ -13,7 +13,15 @@
 #include "common/show/output_tree.h"
 #include "common/show/words.h"
 
-enum { COLUMNS_MAX = 24, CELL_MAX = 512 };
+enum { COLUMNS_MAX = 24, CELL_MAX = 512, BLOCK_BYTES = 16 << 10 };
+
+/* A long list has millions of small nodes and texts, and all of them end together. */
+struct output_block {
+    struct output_block *older;
+    size_t used;
+    size_t size;
+    alignas(struct node) uint8_t bytes[];
+};
 
 struct output *output_new(enum output_format format)
 {
@@ -27,11 +35,36 @@ bool output_is_json(const struct output *self)
     return self->format == OUTPUT_JSON;
 }
 
+/* Returns zeroed memory that ends with the output. */
+static void *allocate(struct output *self, size_t size)
+{
+    size += -size % alignof(struct node);
+    struct output_block *block = self->newest;
+    if (block == NULL || block->size - block->used < size) {
+        size_t room = max_u64(size, BLOCK_BYTES);
+        block = mem_new(sizeof(*block) + room);
+        block->older = self->newest;
+        block->size = room;
+        self->newest = block;
+    }
+    block->used += size;
+    return block->bytes + block->used - size;
+}
+
+struct span output_keep(struct output *self, struct span text)
+{
+    if (text.size == 0) {
+        return span_of("");
+    }
+    return span_make(memcpy(allocate(self, text.size + 1), text.data, text.size), text.size);
+}
+
 static struct node *add(struct output *self, enum node_type type, const char *name)
 {
-    struct node *node = MEM_NEW(struct node);
+    struct node *node = allocate(self, sizeof(*node));
     node->type = type;
-    node->name = name != NULL ? mem_strdup(name) : NULL;
+    node->name = name != NULL ? (const char *) output_keep(self, span_of(name)).data : NULL;
+    node->text = node->human = span_of("");
     node->parent = self->open;
     if (self->open == NULL) {
         self->root = node;
@@ -64,24 +97,28 @@ void output_end(struct output *self)
 
 void output_text(struct output *self, const char *name, struct span text)
 {
-    buf_append(&add(self, NODE_TEXT, name)->text, text);
+    struct node *node = add(self, NODE_TEXT, name);
+    node->text = output_keep(self, text);
 }
 
 void output_text_as(struct output *self, const char *name, struct span text, const char *human)
 {
     output_text(self, name, text);
-    buf_append_text(&self->open->last->human, human);
+    self->open->last->human = output_keep(self, span_of(human));
 }
 
 void output_number(struct output *self, const char *name, uint64_t value)
 {
-    buf_printf(&add(self, NODE_RAW, name)->text, "%" PRIu64, value);
+    struct node *node = add(self, NODE_RAW, name);
+    buf_reset(&self->digits);
+    json_unsigned(&self->digits, value);
+    node->text = output_keep(self, buf_span(&self->digits));
 }
 
 void output_number_as(struct output *self, const char *name, uint64_t value, const char *human)
 {
     output_number(self, name, value);
-    buf_append_text(&self->open->last->human, human);
+    self->open->last->human = output_keep(self, span_of(human));
 }
 
 void output_json_text(struct output *self, const char *name, struct span text)
@@ -94,7 +131,7 @@ void output_json_text(struct output *self, const char *name, struct span text)
 void output_boolean(struct output *self, const char *name, bool value)
 {
     if (self->format == OUTPUT_JSON) {
-        buf_append_text(&add(self, NODE_RAW, name)->text, value ? "true" : "false");
+        add(self, NODE_RAW, name)->text = span_of(value ? "true" : "false");
     }
 }
 
@@ -108,13 +145,16 @@ void output_flag(struct output *self, const char *name, bool value)
 void output_unknown(struct output *self, const char *name)
 {
     struct node *node = add(self, NODE_RAW, name);
-    buf_append_text(&node->text, "null");
-    buf_append_text(&node->human, "-");
+    node->text = span_of("null");
+    node->human = span_of("-");
 }
 
 void output_real(struct output *self, const char *name, double value, unsigned decimals)
 {
-    buf_printf(&add(self, NODE_RAW, name)->text, "%.*f", (int) decimals, value);
+    struct node *node = add(self, NODE_RAW, name);
+    buf_reset(&self->digits);
+    buf_printf(&self->digits, "%.*f", (int) decimals, value);
+    node->text = output_keep(self, buf_span(&self->digits));
 }
 
 /* --- JSON --- */
@@ -122,11 +162,11 @@ void output_real(struct output *self, const char *name, double value, unsigned d
 static void json_node(struct buf *out, const struct node *node, unsigned depth)
 {
     if (node->type == NODE_TEXT) {
-        json_quoted(out, buf_span(&node->text));
+        json_quoted(out, node->text);
         return;
     }
     if (node->type == NODE_RAW) {
-        buf_append(out, buf_span(&node->text));
+        buf_append(out, node->text);
         return;
     }
     bool is_list = node->type == NODE_LIST;
@@ -153,12 +193,17 @@ static void json_node(struct buf *out, const struct node *node, unsigned depth)
 
 static const char *cell(const struct node *node, char out[CELL_MAX])
 {
-    const struct buf *shown = node->human.size > 0 ? &node->human : &node->text;
-    struct span text = buf_span(shown);
+    struct span text = node->human.size > 0 ? node->human : node->text;
     size_t used = 0;
     if (node->type == NODE_OBJECT || node->type == NODE_LIST) {
         return str_format(out, CELL_MAX, "%zu", node->children);
     }
+    while (used < text.size && used < CELL_MAX - 8 && text.data[used] >= ' ' &&
+           text.data[used] <= '~') { /* most cells have only such characters */
+        out[used] = (char) text.data[used];
+        used++;
+    }
+    text = span_after(text, used);
     while (text.size > 0 && used < CELL_MAX - 8) {
         size_t size = words_plain_size(text);
         if (size == 0) {
@@ -184,14 +229,25 @@ static size_t cell_width(const char *text)
     return width;
 }
 
+static void append_spaces(struct buf *out, size_t count)
+{
+    memset(buf_reserve(out, count), ' ', count);
+    buf_advance(out, count);
+}
+
 static void table_cell(struct buf *out, const char *text, size_t width, bool right, bool is_last)
 {
     size_t own = cell_width(text);
-    int pad = own < width ? (int) (width - own) : 0;
-    int before = right ? pad : 0;
-    int after = right || is_last ? 0 : pad;
-    buf_printf(out, "%*s%s%*s", before, "", text, after, "");
-    buf_append_text(out, is_last ? "\n" : "  ");
+    size_t pad = own < width ? width - own : 0;
+    if (right) {
+        append_spaces(out, pad);
+    }
+    buf_append_text(out, text);
+    if (is_last) {
+        buf_append_byte(out, '\n');
+    } else {
+        append_spaces(out, right ? 2 : pad + 2);
+    }
 }
 
 /* Write the title of a column, which is the name in capitals. If the cells show a unit ("12.3 s"),
@@ -225,7 +281,7 @@ static void table_list(struct buf *out, const struct node *list)
             size_t own = cell_width(cell(field, text));
             size_t name = row == list->first ? strlen(field->name) : 0;
             width[c] = max_u64(width[c], max_u64(own, name));
-            bool is_unknown = field->type == NODE_RAW && span_is(buf_span(&field->text), "null");
+            bool is_unknown = field->type == NODE_RAW && span_is(field->text, "null");
             right[c] = is_unknown && row != list->first ? right[c] : field->type == NODE_RAW;
         }
     }
@@ -268,25 +324,16 @@ static void table_node(struct buf *out, const struct node *node)
     }
 }
 
-static void free_node(struct node *node)
-{
-    struct node *child = node->first;
-    while (child != NULL) {
-        struct node *next = child->next;
-        free_node(child);
-        child = next;
-    }
-    buf_release(&node->text);
-    buf_release(&node->human);
-    mem_free(node->name);
-    mem_free(node);
-}
-
 void output_discard(struct output **self)
 {
-    if (*self != NULL && (*self)->root != NULL) {
-        free_node((*self)->root);
+    if (*self == NULL) {
+        return;
     }
+    for (struct output_block *block = (*self)->newest, *older; block != NULL; block = older) {
+        older = block->older;
+        mem_free(block);
+    }
+    buf_release(&(*self)->digits);
     MEM_FREE(*self);
 }
 
@@ -310,19 +357,34 @@ const char *output_bytes(uint64_t bytes, char *out)
         value /= 1024;
         unit++;
     }
-    return str_format(out, 32, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
+    return unit == 0 ? str_format(out, 32, "%" PRIu64 " B", bytes)
+                     : str_format(out, 32, "%.1f %s", value, units[unit]);
 }
 
-const char *output_time_us(uint64_t us, char *out)
+static void format_time(uint64_t us, char out[32])
 {
     time_t seconds = (time_t) (us / 1000000);
     struct tm parts;
     if (us == 0 || gmtime_r(&seconds, &parts) == NULL) {
-        return str_format(out, 32, "-");
+        (void) snprintf(out, 32, "-");
+        return;
     }
     size_t used = strftime(out, 32, "%Y-%m-%dT%H:%M:%S", &parts);
     (void) snprintf(out + used, 32 - used, ".%03uZ", (unsigned) (us / 1000 % 1000));
-    return out;
+}
+
+const char *output_time_us(uint64_t us, char *out)
+{
+    /* The rows of a long list mostly have the same time as the row before. */
+    static _Thread_local struct {
+        uint64_t us;
+        char text[32];
+    } last = {0, "-"};
+    if (us != last.us) {
+        last.us = us;
+        format_time(us, last.text);
+    }
+    return memcpy(out, last.text, sizeof(last.text));
 }
 
 const char *output_duration(uint64_t ms, char *out)

@@ -29,8 +29,8 @@ static const struct node *first_of(const struct output *part)
 
 static bool are_equal(const struct node *a, const struct node *b)
 {
-    bool is_equal = a->type == b->type && a->children == b->children &&
-                    span_equal(buf_span(&a->text), buf_span(&b->text));
+    bool is_equal =
+        a->type == b->type && a->children == b->children && span_equal(a->text, b->text);
     for (a = a->first, b = b->first; is_equal && a != NULL; a = a->next, b = b->next) {
         is_equal = are_equal(a, b);
     }
@@ -41,8 +41,8 @@ static void copy(struct output *out, const struct node *node)
 {
     output_object(out, node->name);
     out->open->type = node->type;
-    buf_append(&out->open->text, buf_span(&node->text));
-    buf_append(&out->open->human, buf_span(&node->human));
+    out->open->text = output_keep(out, node->text);
+    out->open->human = output_keep(out, node->human);
     for (const struct node *child = node->first; child != NULL; child = child->next) {
         copy(out, child);
     }
@@ -92,7 +92,7 @@ static size_t gather(const struct output_merge *self, struct merged members[MEMB
                                     .is_sum = text_is_among(span_of(node->name), self->sums)};
             }
             struct merged *member = &members[at];
-            member->is_sum = member->is_sum && str_to_u64(buf_span(&node->text), &value) == 0;
+            member->is_sum = member->is_sum && str_to_u64(node->text, &value) == 0;
             member->sum += value;
             member->differs |=
                 !member->is_topic && !member->is_id && !are_equal(member->first, node);

@@ -6,11 +6,12 @@
 
 enum node_type { NODE_OBJECT, NODE_LIST, NODE_TEXT, NODE_RAW };
 
+/* A node and its texts are in the memory of its output. */
 struct node {
     enum node_type type;
-    char *name;
-    struct buf text;  /* NODE_TEXT: the bytes; NODE_RAW: JSON source */
-    struct buf human; /* what a table shows instead; empty: `text` */
+    const char *name;
+    struct span text;  /* NODE_TEXT: the bytes; NODE_RAW: JSON source */
+    struct span human; /* what a table shows instead; empty: `text` */
     struct node *parent;
     struct node *first;
     struct node *last;
@@ -22,6 +23,11 @@ struct output {
     enum output_format format;
     struct node *root;
     struct node *open; /* the object or list to which fields are added; NULL: none is open */
+    struct output_block *newest;
+    struct buf digits; /* scratch */
 };
+
+/* Copy a text into the output's memory. A NUL follows the copy. */
+struct span output_keep(struct output *self, struct span text);
 
 #endif

@@ -22,7 +22,8 @@ static int ranges_check_all(struct view_list ranges)
 
 /* --- listing --- */
 
-static void letter_append(struct groups *self, struct hosted *hosted,
+/* `dlq_stream` is the group's present dead-letter stream. */
+static void letter_append(struct groups *self, struct hosted *hosted, struct span dlq_stream,
                           const struct dead_letters *letters, uint64_t offset, bool is_dead)
 {
     struct buf *meta = &self->meta;
@@ -39,8 +40,7 @@ static void letter_append(struct groups *self, struct hosted *hosted,
     }
     if (is_dead && letters->dlq_log_group != 0) {
         struct span name = deadletter_copy_in(self, hosted, letters);
-        if (!span_equal(
-                name, group_limits_dlq_stream(buf_span(&group_replicated(hosted->group)->spec)))) {
+        if (!span_equal(name, dlq_stream)) {
             pb_append_bytes(meta, DEAD_LETTER__DLQ_STREAM, name);
         }
     }
@@ -50,9 +50,12 @@ static void letter_append(struct groups *self, struct hosted *hosted,
 /* List dying and dead messages, in order of offset. */
 static void letters_list(struct groups *self, struct hosted *hosted, uint64_t after, uint64_t limit)
 {
-    const struct group_dead *dead = &group_replicated(hosted->group)->dead;
+    const struct group_state *state = group_replicated(hosted->group);
+    const struct group_dead *dead = &state->dead;
+    struct span dlq_stream = group_limits_dlq_stream(buf_span(&state->spec));
     uint64_t at = after + 1;
     uint64_t count = 0;
+    pb_append_bytes(&self->meta, DEAD_LETTERS_OK__DLQ_STREAM, dlq_stream);
     while (after < INT64_MAX) {
         const struct dead_letters *dying = dead_list_from(&dead->dying, at);
         const struct dead_letters *moved = dead_list_from(&dead->dead, at);
@@ -66,7 +69,7 @@ static void letters_list(struct groups *self, struct hosted *hosted, uint64_t af
             pb_append_varint(&self->meta, DEAD_LETTERS_OK__MORE, 1);
             return;
         }
-        letter_append(self, hosted, letters, at, is_dead);
+        letter_append(self, hosted, dlq_stream, letters, at, is_dead);
         count++;
         at++;
     }
@@ -80,9 +83,6 @@ static void list_answer(struct groups *self, struct hosted *hosted,
     uint64_t limit = ask->limit == 0 ? LIST_DEFAULT : ask->limit;
     buf_reset(&self->meta);
     if (hosted != NULL) {
-        const struct group_state *state = group_replicated(hosted->group);
-        pb_append_bytes(&self->meta, DEAD_LETTERS_OK__DLQ_STREAM,
-                        group_limits_dlq_stream(buf_span(&state->spec)));
         letters_list(self, hosted, ask->after, limit < LIST_MAX ? limit : LIST_MAX);
     }
     groups_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_LOG_DEAD_LETTERS, &self->meta);
