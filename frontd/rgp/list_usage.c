@@ -19,6 +19,11 @@ enum { PAGE_WEIGHTS = 1, PAGE_LAST, PAGE_MORE };
 /* Each stream has one byte in PAGE_WEIGHTS: its number of replicas, and this bit. */
 enum { CLAIMS_MEMORY = 0x80 };
 
+bool list_usage_counts(const struct session *session, const struct catalog_stream *stream)
+{
+    return !stream->is_mirror && auth_sees(session, stream->name);
+}
+
 uint32_t list_usage_replicas(const struct frontd *frontd, const struct catalog_stream *stream)
 {
     return (uint32_t) max_u64(1, min_u64(stream->replicas, frontd->peers->machine_count));
@@ -35,14 +40,14 @@ void list_usage_begin(const struct session *session, struct span after, struct b
     for (size_t at = places.first; at < end; at++) {
         const struct catalog_stream *stream = catalog_stream_at(catalog, at);
         after = stream->name;
-        if (!stream->is_mirror && auth_sees(session, stream->name)) {
-            buf_reset(&question);
+        buf_reset(&question); /* logd answers an empty question with an empty item */
+        if (list_usage_counts(session, stream)) {
             pb_append_varint(&question, LOG_COUNT__LOG_GROUP, stream->log_group);
             pb_append_varint(&question, LOG_COUNT__OWN, 1);
-            pb_append_bytes(counts, LOG_COUNTS__ITEMS, buf_span(&question));
-            buf_append_byte(&weights, (uint8_t) (list_usage_replicas(session->frontd, stream) |
-                                                 (stream->claims_memory ? CLAIMS_MEMORY : 0)));
         }
+        pb_append_bytes(counts, LOG_COUNTS__ITEMS, buf_span(&question));
+        buf_append_byte(&weights, (uint8_t) (list_usage_replicas(session->frontd, stream) |
+                                             (stream->claims_memory ? CLAIMS_MEMORY : 0)));
     }
     pb_append_varint(counts, LOG_COUNTS__UNCONFIRMED, 1); /* so idle streams go on sleeping */
     pb_append_bytes(page, PAGE_WEIGHTS, buf_span(&weights));
@@ -86,13 +91,19 @@ void list_usage_join(struct span page, struct span answers, struct buf *out)
     }
     uint64_t sums[2] = {0};
     for (size_t i = 0; i < weights.size; i++) {
-        sums[weights.data[i] / CLAIMS_MEMORY] += sizes[i].bytes * (weights.data[i] % CLAIMS_MEMORY);
+        sizes[i].bytes *= weights.data[i] % CLAIMS_MEMORY;
+        sums[weights.data[i] / CLAIMS_MEMORY] += sizes[i].bytes;
     }
-    mem_free(sizes);
     for (size_t i = 0; i < 2; i++) {
         VIEW_WRITE(
             out, list_ok,
             WITH_MESSAGE(items, list_item, .name = fields[PAGE_LAST].bytes, WITH(bytes, sums[i])));
     }
+    for (size_t i = 0; i < weights.size; i++) {
+        size_t item = pb_begin(out, LIST_OK__ITEMS);
+        pb_append_varint(out, LIST_ITEM__BYTES, sizes[i].bytes);
+        pb_end(out, item);
+    }
+    mem_free(sizes);
     VIEW_WRITE(out, list_ok, .more = fields[PAGE_MORE].value != 0);
 }

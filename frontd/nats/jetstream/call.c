@@ -17,6 +17,9 @@ static void on_answer(struct gateway_call *inner, void *note, const struct gatew
     struct jet_call *call = (struct jet_call *) inner;
     struct jet *jet = call->jet;
     (void) note;
+    if (answer->type == BODY(PURGE_OK) || answer->type == BODY(REMOVE_OK)) {
+        jet->writes.others_ms = loop_now_ms(jet->frontd->loop);
+    }
     call->done(call, answer);
     jet_call_leave(call);
     if (!list_is_empty(&jet->acking)) {

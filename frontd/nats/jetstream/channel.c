@@ -286,8 +286,27 @@ static void start_found(struct jet_call *call, const struct gateway_answer *answ
     consume_ask(call, self, &self->consumer, attached);
 }
 
+/* Does the new watcher fetch an object of a single chunk for this connection? Storing and deleting
+ * its group would cost as much as all the rest, and such a download has no position to keep. */
+static bool is_small_download(const struct jet_member *self, struct jet_call *call)
+{
+    LOCAL_OBJECT(config);
+    jet_settings_read(&config, GATEWAY_GROUP, buf_span(&self->spec));
+    struct span subject = jet_text(&config, "filter_subject");
+    bool is_object = span_is(str_take(&subject, '.'), "$O") && str_take(&subject, '.').size != 0 &&
+                     span_is(str_take(&subject, '.'), "C") && !span_is(subject, ">") &&
+                     !span_is(subject, "*");
+    return is_object && call->scan.count == 1 && !self->has_guest &&
+           jet_text(&config, "durable_name").size == 0 && self->deliver_group.size == 0 &&
+           jet_member_is_bound(self) && !jet_retention_is_acked(call);
+}
+
 static void matches_counted(struct jet_call *call, const struct gateway_answer *answer)
 {
+    struct jet_member *self = jet_member_at(call->jet, call->channel);
+    if (self != NULL && answer->error == 0 && is_small_download(self, call)) {
+        self->is_in_memory = self->is_download = true;
+    }
     if (answer->error == ERR_OUT_OF_RANGE) { /* it starts in the future */
         call->scan.end = call->scan.page_from;
         start_found(call, &(struct gateway_answer){0});
@@ -357,6 +376,7 @@ void jet_member_create_too(struct jet_call *call, struct jet_member *member, str
 {
     struct second_request *self = jet_state(call, &job);
     self->spec = jet_keep(call, spec);
+    member->has_guest = true;
     call->channel = gateway_consumers_next_channel(&call->jet->consumers);
     const struct gateway_consumer guest = guest_of(call);
     consume_ask(call, member, &guest, created_too);

@@ -48,8 +48,7 @@ bool jet_is_bound(struct span info, const struct jet_member *member)
         return count != 0;
     }
     return count > (member->state == MEMBER_OPEN && member->is_pushing) ||
-           member->jet->host->is_bound(member->jet->client, buf_span(&member->deliver_subject),
-                                       buf_span(&member->deliver_group));
+           jet_member_is_bound(member);
 }
 
 static struct span spec_of(struct jet_call *call)

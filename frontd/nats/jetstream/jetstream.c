@@ -263,6 +263,7 @@ struct jetstream *jetstream_new(struct frontd *frontd, struct owner *owner)
     self->announcer = jet_announcer_new(self, owner);
     self->api_counts = owner_hash(owner, mem_free);
     self->totals = jet_totals_new(owner);
+    self->accounts = jet_accounts_new(owner);
     jet_changes_follow(self, owner);
     return self;
 }
@@ -334,6 +335,7 @@ void jet_destroy(struct jet **self)
     list_remove(&jet->link);
     hash_destroy(&jet->members);
     gateway_consumers_release(&jet->consumers);
+    buf_release(&jet->writes.stream);
     buf_release(&jet->lost);
     buf_release(&jet->text);
     buf_release(&jet->headers);

@@ -193,12 +193,6 @@ static void heartbeat(struct jet_member *self, struct jet_pull *pull)
     jet_send_status(self->jet, buf_span(&pull->to), buf_text(&text));
 }
 
-static bool is_bound(const struct jet_member *self)
-{
-    return self->jet->host->is_bound(self->jet->client, buf_span(&self->deliver_subject),
-                                     buf_span(&self->deliver_group));
-}
-
 /* End the pulls that are over, and send heartbeats, which tell that the leader is in reach. Returns
  * when the next of these is due. */
 static uint64_t pulls_check(struct jet_member *self)
@@ -211,8 +205,9 @@ static uint64_t pulls_check(struct jet_member *self)
         struct span to = buf_span(&pull->to);
         bool beats =
             is_attached && pull->heartbeat_ms != 0 && (!is_listing(self) || jet_is_stalled(self));
-        if (pull->is_push ? !span_equal(to, buf_span(&self->deliver_subject)) || !is_bound(self)
-                          : !jet->host->send(jet->client, to, NULL)) {
+        if (pull->is_push
+                ? !span_equal(to, buf_span(&self->deliver_subject)) || !jet_member_is_bound(self)
+                : !jet->host->send(jet->client, to, NULL)) {
             jet_pull_end(self, pull, NULL);
             continue;
         }
@@ -235,7 +230,7 @@ static void push_check(struct jet_member *self)
     struct span to = buf_span(&self->deliver_subject);
     if (self->state == MEMBER_DRAINING && self->consumer.pull_corr != 0) {
         self->used_ms = jet_now(self); /* what is on its way must be given back on this channel */
-    } else if (is_bound(self)) {
+    } else if (jet_member_is_bound(self)) {
         if (self->state == MEMBER_DRAINING || !self->is_pushing) {
             jet_channel_close(self, true);
         }
@@ -256,6 +251,9 @@ static void push_check(struct jet_member *self)
 static uint64_t idle_until_ms(const struct jet_member *self)
 {
     uint64_t wait_ms = self->settings.ack_wait_ms;
+    if (self->is_download) { /* nats.js deletes none, and a connection has only so many channels */
+        return self->used_ms + IDLE_MS;
+    }
     if (self->is_in_memory) {
         return self->used_ms + self->settings.inactive_ttl_ms;
     }

@@ -72,6 +72,8 @@ struct jet_member {
     bool is_new;      /* a request is creating the group */
     uint8_t renewals; /* how often that request has made it again */
     bool is_in_memory;
+    bool is_download;  /* in memory, because it fetches one small object */
+    bool has_guest;    /* a second request has asked to create the same group */
     bool is_unnamed;   /* in memory, because a freeze has closed its stored group */
     bool is_successor; /* of a lost ordered consumer; until its first pull request */
     bool is_pushing;   /* the channel was opened for a subscription */
@@ -160,6 +162,13 @@ static inline struct jet_pull *jet_first_pull(const struct jet_member *self)
 static inline void jet_member_wake(struct jet_member *self)
 {
     loop_timer_start(self->jet->frontd->loop, &self->timer, 0);
+}
+
+/* Does this connection subscribe to the member's deliver_subject? */
+static inline bool jet_member_is_bound(const struct jet_member *self)
+{
+    return self->jet->host->is_bound(self->jet->client, buf_span(&self->deliver_subject),
+                                     buf_span(&self->deliver_group));
 }
 
 /* Its client takes a gap in the consumer sequences for a loss, so the member counts by itself. */

@@ -5,7 +5,7 @@
  *
  *   state names index events announcer advisory audit changes call records   this header
  *   scan last dead retention rights wishes publish direct get remove         this header, scan.h
- *   subjects totals account checks replicas stream_info                      this header
+ *   subjects totals checks replicas account stream_info                      this header
  *   settings info reset copies pace samples deliver channel member acks      member.h
  *   consumers streams lists api jetstream                                    the requests */
 #ifndef FRONTD_NATS_JETSTREAM_PRIVATE_H
@@ -42,6 +42,7 @@ struct jetstream {
     struct jet_announcer *announcer;
     struct hash *api_counts; /* by namespace: see audit.c */
     struct jet_totals *totals;
+    struct jet_accounts *accounts;
     uint64_t linked_ms; /* at this time, no logd was away */
     /* The index. Its keys are a namespace, a space, and a subject. */
     uint64_t pushes_revision;
@@ -71,6 +72,13 @@ struct jet {
         uint64_t version;
     } table; /* that of the last get, so that its settings need not be decoded again */
     struct jet_store store;
+    /* When the client's changes of sizes were confirmed, so that account info shows them. */
+    struct jet_writes {
+        struct buf stream;  /* of the last publish */
+        uint64_t stream_ms; /* 0: the kept count has that publish */
+        uint64_t serial;    /* increases with each publish */
+        uint64_t others_ms; /* a publish to another stream, or a removal */
+    } writes;
     struct hash *members;               /* by "STREAM.CONSUMER", as shown */
     struct gateway_consumers consumers; /* the same by channel */
     struct list acking;                 /* members with acknowledgements that are not sent yet */
@@ -328,6 +336,7 @@ bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done);
 void jet_dead_remove_found(struct jet_call *call, jet_done_fn *done);
 
 /* --- account.c --- */
+struct jet_accounts *jet_accounts_new(struct owner *owner);
 /* May the client see this stream in lists? */
 bool jet_stream_is_shown(const struct jet *jet, const struct catalog_stream *stream);
 void jet_account_info(struct jet_call *call, struct span json);

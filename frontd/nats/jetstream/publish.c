@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/refusals.h"
 #include "common/base/str.h"
 
@@ -110,6 +111,17 @@ static void unawaited_end(struct jet *self, const struct gateway_results *result
     }
 }
 
+static void note_write(struct jet *self, struct span stream)
+{
+    struct jet_writes *writes = &self->writes;
+    if (!span_equal(stream, buf_span(&writes->stream))) {
+        writes->others_ms = max_u64(writes->others_ms, writes->stream_ms);
+        buf_set(&writes->stream, stream);
+    }
+    writes->stream_ms = loop_now_ms(self->frontd->loop);
+    writes->serial++;
+}
+
 /* `start` is empty at first. It keeps what the acknowledgements of a batch have in common. */
 static void result_tell(struct jet *self, const struct gateway_results *result, struct buf *start)
 {
@@ -126,6 +138,7 @@ static void result_tell(struct jet *self, const struct gateway_results *result, 
     }
     if (start->size == 0) {
         LOCAL_JSON(members);
+        note_write(self, result->stream);
         jet_name_put(&members, "stream", stream_of(self, result), false);
         jet_domain_put(&members, self->frontd);
         json_put_name(&members, span_of("seq"));
