@@ -11,6 +11,7 @@ import made_up_chunks
 import plain_clients as plain
 import report
 import subjects
+import wide_gateways
 from our_server import Railgun
 from processes import output_of
 from settings import Settings
@@ -129,6 +130,11 @@ ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]]
     "chunk-files": ("chunk files of 8 MiB, made up", (120_000, 1_200_000), many_chunk_files),
     "subjects": ("subjects of a JetStream stream", subjects.SUBJECTS, subjects.many_subjects),
     "account": ("streams of a JetStream account", subjects.STREAMS, subjects.many_streams),
+    "objects": ("objects of a NATS bucket", subjects.OBJECTS, subjects.many_objects),
+    "consumers": ("filtered consumers of a work queue", subjects.CONSUMERS,
+                  subjects.many_consumers),
+    "kafka-commits": ("partitions of a Kafka group", wide_gateways.PARTITIONS,
+                      wide_gateways.short_lived_groups),
     "keys": ("keys in a stream, after a restart", (600_000, 6_000_000), many_keys),
     "dead-letters": ("scattered dead letters", dead_letters.SIZES, dead_letters.measure),
 }

@@ -1,11 +1,18 @@
 """Rows for scale.py, like those of many_things.py: Kafka's groups in a topic of many partitions,
 and an AMQP exchange with many queues."""
+import contextlib
+import sys
+from collections.abc import Callable
+
 import pika  # type: ignore[import]
 import plain_clients as plain
+from gateways import Gateway
 from kafka.protocol import admin, commit  # type: ignore[import]
 from many_things import PAYLOAD, Node, Steps, stored
+from settings import Settings
 
 GROUPS, MESSAGES = 20, 20
+PARTITIONS = 100, 1_000
 
 
 def listed_groups(node: Node, ranges: list[range]) -> Steps:
@@ -20,6 +27,30 @@ def listed_groups(node: Node, ranges: list[range]) -> Steps:
             stored(link.call(commit.OffsetCommitRequest[2](
                 f"g{group}", -1, "", -1, [("wide", [(each, 0, "") for each in numbers])])))
         yield step
+
+
+def short_lived_groups(settings: Settings, partitions: int) -> dict[str, float]:
+    """A row for ageing.py. Each group has a position in all partitions."""
+    def cost(step: Callable[[str], None]) -> float:
+        before = node.cpu_seconds()
+        for group in range(GROUPS):
+            step(f"g{group}")
+        return (node.cpu_seconds() - before) / GROUPS / partitions * 1e6
+
+    def commit_all(group: str) -> None:
+        stored(link.call(commit.OffsetCommitRequest[2](
+            group, -1, "", -1, [("wide", [(each, 0, "") for each in range(partitions)])])))
+
+    def delete(group: str) -> None:
+        if (answer := link.call(admin.DeleteGroupsRequest[0]([group]))).results[0][1]:
+            sys.exit(f"the server refuses: {answer}")
+
+    with (Gateway(settings, settings.programs, "kafka") as node,
+          contextlib.closing(plain.Kafka(int(node.address().split(":")[-1]))) as link):
+        link.call(admin.CreateTopicsRequest[2]([("wide", partitions, 1, [], [])], 30_000, False))
+        return {"first commit, processor µs a partition": cost(commit_all),
+                "second commit, processor µs a partition": cost(commit_all),
+                "DeleteGroups, processor µs a partition": cost(delete)}
 
 
 def fanout(node: Node, ranges: list[range]) -> Steps:
