@@ -8,6 +8,7 @@
 #include "common/gateways/amqp_exchange.h"
 #include "common/gateways/amqp_reach.h"
 #include "common/gateways/amqp_vhost.h"
+#include "common/wire/bindings.h"
 
 enum { FAILURES_QUIET = 5, RETRY_US = 2000000 };
 
@@ -60,15 +61,35 @@ static int put_lacking(struct buf *spec, struct span name, struct routes theirs,
     return 0;
 }
 
+/* Send the Ensure with the spec of put_lacking. Bindings that do not fit into it follow. */
+static int update(struct rg_client *home, struct ensure_view request, struct span spec,
+                  struct routes ours)
+{
+    LOCAL_BUF(body);
+    LOCAL_BUF(room);
+    struct span all = exchange_spec_view(spec).bindings;
+    bool fits = all.size <= BINDINGS_REQUEST_MAX;
+    request.exchange = fits ? spec : bindings_put_spec(&room, spec, span_of(""));
+    ensure_view_write(&body, &request);
+    int result = request.exchange.size != 0 ? SITE_ASK(home, ENSURE, &body) : 0;
+    if (result != 0 || fits) {
+        return result;
+    }
+    return site_change_bindings(
+        home, (struct ensure_view){.kind = request.kind, .name = request.name},
+        (struct binding_change_view){.added = span_after(all, ours.bindings.size)});
+}
+
 /* Ours is read after the revision, so a late request undoes no binding of a promoted site. */
 static int bring(struct rg_client *home, struct span name, struct routes theirs)
 {
     LOCAL_BUF(body);
     LOCAL_BUF(spec);
+    struct span rest = theirs.bindings; /* the next pass brings it */
     VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_EXCHANGE, .name = name,
                .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
                WITH_MESSAGE(exchange, exchange_spec, .gateway = theirs.gateway,
-                            .bindings = theirs.bindings));
+                            .bindings = bindings_take_lines(&rest)));
     int result = SITE_ASK(home, ENSURE, &body);
     struct ensure_ok_view found = ensure_ok_view(result == 0 ? buf_span(&body) : span_of(""));
     if (result != 0 || found.result == RAILGUN__ENSURE_OK__RESULT__CREATED) {
@@ -80,14 +101,16 @@ static int bring(struct rg_client *home, struct span name, struct routes theirs)
     if (result != 0) {
         return result;
     }
-    struct exchange_spec_view ours =
+    struct exchange_spec_view stored =
         exchange_spec_view(exchange_info_view(describe_ok_view(buf_span(&body)).exchange).spec);
-    result = put_lacking(&spec, name, theirs, (struct routes){ours.gateway, ours.bindings});
-    buf_reset(&body);
-    VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_EXCHANGE, .name = name,
-               .version = found.version, .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
-               WITH(unchanged_since, found.revision), .exchange = buf_span(&spec));
-    return result != 0 || spec.size == 0 ? result : SITE_ASK(home, ENSURE, &body);
+    struct routes ours = {stored.gateway, stored.bindings};
+    struct ensure_view request = {.kind = RAILGUN__KIND__KIND_EXCHANGE,
+                                  .name = name,
+                                  .version = found.version,
+                                  .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
+                                  WITH(unchanged_since, found.revision)};
+    result = put_lacking(&spec, name, theirs, ours);
+    return result != 0 ? result : update(home, request, buf_span(&spec), ours);
 }
 
 /* --- all of them --- */

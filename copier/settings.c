@@ -1,9 +1,11 @@
 /* settings: declares a copy and its groups as they are at the source. Must never change a group
  * that belongs to this site. */
 #include "common/base/err.h"
+#include "common/base/line_set.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
+#include "common/wire/bindings.h"
 #include "common/wire/mirror.h"
 #include "copier/copy.h"
 
@@ -27,6 +29,36 @@ static int ensure(const struct copy *self, struct ensure_view request, uint64_t 
                : result;
 }
 
+static bool has_long_bindings(const struct copy *self)
+{
+    return self->bindings.size > BINDINGS_REQUEST_MAX;
+}
+
+/* Send the lines in which the copy's bindings differ from the source's, if these do not fit into
+ * one request. The copy then keeps them when its other settings change. */
+static int bring_long_bindings(const struct copy *self)
+{
+    LOCAL_BUF(body);
+    LOCAL_BUF(removed);
+    if (!has_long_bindings(self)) {
+        return 0;
+    }
+    struct ensure_view object = {.kind = RAILGUN__KIND__KIND_STREAM,
+                                 .name = span_of(self->name),
+                                 WITH_MESSAGE(stream, stream_spec, .copy_of = self->mirror->name)};
+    VIEW_WRITE(&body, describe, .kind = object.kind, .name = object.name, .only_settings = true);
+    int result = SITE_ASK(self->mirror->home, DESCRIBE, &body);
+    if (result != 0) {
+        return result;
+    }
+    struct span spec = stream_info_view(describe_ok_view(buf_span(&body)).stream).spec;
+    struct span added =
+        line_set_diff(stream_spec_view(spec).bindings, buf_span(&self->bindings), &removed);
+    return site_change_bindings(
+        self->mirror->home, object,
+        (struct binding_change_view){.removed = buf_span(&removed), .added = added});
+}
+
 /* Leave out the settings that belong to one site. */
 static struct stream_spec_view spec_of_copy(const struct copy *self, struct span source)
 {
@@ -37,7 +69,7 @@ static struct stream_spec_view spec_of_copy(const struct copy *self, struct span
     spec.copy_of = self->mirror->name;
     spec.has_bindings = spec.has_awaits = spec.has_moved_to = false;
     spec.awaits = spec.moved_to = span_of("");
-    spec.bindings = buf_span(&self->bindings);
+    spec.bindings = has_long_bindings(self) ? span_of("") : buf_span(&self->bindings);
     return spec;
 }
 
@@ -58,11 +90,17 @@ int settings_apply(struct copy *self)
                                   .origins = origins,
                                   .stream_view = &spec};
     attempt->settings = settings;
+    spec.has_bindings = !has_long_bindings(self); /* or the copy would keep long ones */
+    if (is_new) {
+        int result = ensure(self, request, self->sight.version);
+        return result != 0 ? result : bring_long_bindings(self);
+    }
+    int result = self->sight.has_other_bindings ? bring_long_bindings(self) : 0;
     /* A copy from before format 6 can have this version, but lack the setting `timers`. */
-    return spec.timers || self->sight.has_other_bindings || origins.size != 0 ||
-                   request.version == 0 || request.version != self->sight.version
-               ? ensure(self, request, self->sight.version)
-               : 0;
+    bool may_differ = spec.timers || (self->sight.has_other_bindings && spec.has_bindings) ||
+                      origins.size != 0 || request.version == 0 ||
+                      request.version != self->sight.version;
+    return result == 0 && may_differ ? ensure(self, request, self->sight.version) : result;
 }
 
 void settings_plan(const struct copy *self, struct buf *remarks)

@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/wire/bindings.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 
@@ -81,6 +82,19 @@ int site_describe(struct rg_client *client, struct span stream, struct buf *room
     int result = SITE_ASK(client, DESCRIBE, room);
     *ret_info =
         stream_info_view(result == 0 ? describe_ok_view(buf_span(room)).stream : span_of(""));
+    return result;
+}
+
+int site_change_bindings(struct rg_client *client, struct ensure_view object,
+                         struct binding_change_view change)
+{
+    int result = 0;
+    for (struct binding_change_view part; result == 0 && bindings_take_part(&change, &part);) {
+        LOCAL_BUF(body);
+        object.binding_change_view = &part;
+        ensure_view_write(&body, &object);
+        result = SITE_ASK(client, ENSURE, &body);
+    }
     return result;
 }
 

@@ -24,6 +24,11 @@ void site_leave_outdated(struct rg_client *client, const struct call *call);
 int site_describe(struct rg_client *client, struct span stream, struct buf *room,
                   struct stream_info_view *ret_info);
 
+/* Make the change in as many requests as it needs. `object` is an Ensure that names the stream or
+ * the exchange. */
+int site_change_bindings(struct rg_client *client, struct ensure_view object,
+                         struct binding_change_view change);
+
 /* Append all pages of the answer, as one ListOk. */
 int site_list_all(struct rg_client *client, struct list_view request, struct buf *out);
 /* Append a ListOk with all groups of the stream. Without a stream: all streams, with counts. */

@@ -56,13 +56,15 @@ void raftd_on_commit_timer(struct wheel_timer *timer, void *ud)
     (void) timer;
     struct raftd *self = (struct raftd *) ud;
     bus_flush(daemon_bus(self->context)); /* the answers of this turn need not wait for the disk */
-    raftd_save(self);
+    if (self->parts.store != NULL && !catalog_store_defers(self->parts.store)) {
+        raftd_save(self);
+    }
 }
 
 /* Write to the database when enough has changed, or after a moment. */
 static void raftd_save_soon(struct raftd *self)
 {
-    if (self->parts.store == NULL) {
+    if (self->parts.store == NULL || catalog_store_defers(self->parts.store)) {
         return;
     }
     if (catalog_store_pending(self->parts.store) >= RAFTD_STORE_PENDING_MAX ||

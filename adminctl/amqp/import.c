@@ -28,6 +28,7 @@ struct import {
     struct import_request {
         ProtobufCMessage *message; /* an EnsureAll or an Access */
         const char *vhost;         /* of an EnsureAll */
+        bool can_be_tried;
     } * requests;
     size_t count;
     size_t capacity;
@@ -111,7 +112,8 @@ static void add(void *ud, const char *vhost, struct span request)
         request.size, request.data);
     INVARIANT(message != NULL); /* fails only without memory */
     MEM_GROW(self->requests, self->count, self->capacity, 16);
-    self->requests[self->count++] = (struct import_request){message, vhost};
+    self->requests[self->count++] =
+        (struct import_request){message, vhost, vhost != NULL && import_can_be_tried(request)};
 }
 
 /* --- what the cluster has: see struct import_store. `ud` is connected in the namespace. --- */
@@ -265,7 +267,8 @@ static int plan(struct import *self, struct ctl *ctl)
         }
     }
     for (size_t i = 0; result == 0 && i < self->count && self->requests[i].vhost != NULL; i++) {
-        result = send_ensures(self, ctl, &self->requests[i], true);
+        result =
+            self->requests[i].can_be_tried ? send_ensures(self, ctl, &self->requests[i], true) : 0;
     }
     return result;
 }

@@ -22,6 +22,7 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
+#include "adminctl/spec/long_bindings.h"
 #include "adminctl/spec/stored.h"
 
 enum { RETRY_MS = 60000, PAUSE_MS = 50, REPLICAS_USUAL = 3, STATE_PART_BYTES = 128 << 10 };
@@ -128,6 +129,8 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
     request.stream->restoring = true;
     /* Five were chosen. Fewer may only be what the lost cluster gave to new streams. */
     request.stream->has_replicas = spec.replicas > REPLICAS_USUAL;
+    LOCAL_BUF(first_bindings);
+    spec.bindings = long_bindings_first(spec.bindings, &first_bindings);
     bool has_subjects = spec.subjects != NULL;
     int result = ensure(ctl, stream, &request, &answer);
     if (result != 0) {
@@ -137,7 +140,8 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
     has_omitted |= has_subjects && spec.subjects == NULL && strcmp(stream, backup->name) == 0;
     *ret_is_new = answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
     (void) uuid_from_bytes(bytes_of(answer->stream_id), ret_id); /* the server sends it */
-    return 0;
+    return long_bindings_complete(ctl, &request, backup->spec->bindings,
+                                  STR_FORMAT(320, "restore the bindings of '%.255s'", stream));
 }
 
 uint64_t rebuild_max_age_ms(const struct backup *backup)

@@ -12,6 +12,7 @@
 
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
+#include "adminctl/spec/long_bindings.h"
 #include "adminctl/spec/stored.h"
 
 struct amqp_declared routing_queue_of(const struct backup *backup, struct buf *packed,
@@ -102,10 +103,10 @@ int routing_restore(struct ctl *ctl, const struct backup *backup)
     int result = 0;
     for (size_t i = 0; result == 0 && i < request->n_ensures; i++) {
         const Railgun__Ensure *ensure = request->ensures[i];
-        result =
-            ASK(ctl, ensure,
-                STR_FORMAT(320, "create '%.255s' for the stream's routing", or_empty(ensure->name)),
-                NULL);
+        result = long_bindings_ensure(
+            ctl, ensure,
+            STR_FORMAT(320, "create '%.255s' for the stream's routing", or_empty(ensure->name)),
+            NULL);
     }
     return result;
 }

@@ -8,6 +8,7 @@
 
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
+#include "adminctl/spec/long_bindings.h"
 #include "adminctl/store/cmd_restore.h"
 
 /* A connection to one namespace after the other. */
@@ -65,7 +66,7 @@ static int take_exchange(struct ctl *inside, const Railgun__CatalogExchange *sav
                                .exchange = saved->spec};
     Railgun__Describe describe = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
                                   .name = saved->name};
-    int result = ASK(inside, &request, what, &found);
+    int result = long_bindings_ensure(inside, &request, what, &found);
     if (result != 0 || found->result == RAILGUN__ENSURE_OK__RESULT__CREATED) {
         return result;
     }
@@ -91,7 +92,7 @@ static int take_exchange(struct ctl *inside, const Railgun__CatalogExchange *sav
     request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
     request.version = is_later ? saved->version : found->version;
     request.exchange = &spec;
-    return ASK(inside, &request, what, NULL);
+    return long_bindings_ensure(inside, &request, what, NULL);
 }
 
 /* A stream that is replaced gets the store's bindings anyway, and a copy has its source's. */
@@ -114,7 +115,7 @@ static int take_bindings(struct visit *visit, const struct pairing *pairing)
                                .stream = &spec};
     const char *what = STR_FORMAT(320, "take the bindings of '%.255s' from the store", own->name);
     int result = enter(visit, own->namespace_);
-    return result == 0 ? ASK(&visit->inside, &request, what, NULL) : result;
+    return result == 0 ? long_bindings_ensure(&visit->inside, &request, what, NULL) : result;
 }
 
 int newer_routes_take(const struct left_behind *found)

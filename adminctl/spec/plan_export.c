@@ -10,6 +10,7 @@
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
 #include "common/gateways/kafka_txn.h"
+#include "common/wire/bindings.h"
 #include "common/wire/cut_url.h"
 #include "common/wire/mirror.h"
 
@@ -157,6 +158,16 @@ static void put_groups(struct exporting *self, uint32_t partitions)
 
 /* --- streams --- */
 
+/* Remove bindings that a plan could not apply. */
+static void omit_long_bindings(struct exporting *self, const char *name, char **bindings)
+{
+    if (span_or_empty(*bindings).size > BINDINGS_REQUEST_MAX) {
+        buf_printf(&self->remarks, "the bindings of '%s' are left out: they exceed 256 KiB\n",
+                   name);
+        MEM_FREE(*bindings);
+    }
+}
+
 static void put_shared(const struct exporting *self, const Railgun__StreamSpec *spec,
                        struct buf *out)
 {
@@ -187,6 +198,7 @@ static int take_partition(struct exporting *self, const char *stream, struct spa
     put_shared(self, info->spec, &own);
     if (self->partition != 0 &&
         (!span_equal(buf_span(&own), usual) || or_empty(info->spec->subjects)[0] != '\0')) {
+        omit_long_bindings(self, stream, &info->spec->bindings);
         begin_entry(self, odd, stream, info->version);
         plan_text_of_stream(odd, info->spec, self->replicas);
         buf_append_text(odd, "  }");
@@ -211,6 +223,7 @@ static int put_stream(struct exporting *self, const Railgun__StreamInfo *info)
         buf_printf(&self->remarks, "timers and schedules are left out: %s\n",
                    HINT("adminctl timer ls %s", info->name));
     }
+    omit_long_bindings(self, info->name, &info->spec->bindings);
     begin_entry(self, &self->out, info->name, info->version);
     plan_text_of_stream(&self->out, info->spec, self->replicas);
     put_shared(self, info->spec, &usual);
@@ -292,6 +305,7 @@ static int take_exchange(void *ud, const Railgun__ListItem *item)
                                  .name = item->name};
     int result = or_empty(item->name)[0] != '\0' ? ASK(self->ctl, &request, reading, &answer) : 0;
     if (answer != NULL && answer->exchange != NULL && answer->exchange->spec != NULL) {
+        omit_long_bindings(self, item->name, &answer->exchange->spec->bindings);
         begin_entry(self, &self->out, item->name, answer->exchange->version);
         plan_text_of_exchange(&self->out, answer->exchange->spec);
         buf_append_text(&self->out, "  }");

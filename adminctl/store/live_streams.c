@@ -12,6 +12,7 @@
 #include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/chunk/relatives.h"
+#include "common/wire/bindings.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/partitions.h"
@@ -402,6 +403,9 @@ static void merge_spec(struct backup *backup, const Railgun__CatalogStream *list
     if (backup->spec == NULL || listed->version >= backup->version) {
         assign(&backup->spec, &listed->spec->base);
         backup->version = listed->version;
+    } else if (backup->spec->bindings == NULL &&
+               span_or_empty(listed->spec->bindings).size > BINDINGS_SHORT_MAX) {
+        backup->spec->bindings = mem_strdup(listed->spec->bindings); /* a state has no long ones */
     }
     backup->spec->epochs_above = epoch;
 }

@@ -9,6 +9,7 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
+#include "adminctl/spec/long_bindings.h"
 
 /* Make a change, unless it was made before. */
 static int change(struct ctl *ctl, const Railgun__Access *request, const char *what,
@@ -156,7 +157,7 @@ int lost_access_exchange(struct ctl *ctl, struct span message, struct lost_acces
         WITH(version, exchange->version),
         .exchange = exchange->spec,
     };
-    int result = ASK(ctl, &request, "restore an exchange", &answer);
+    int result = long_bindings_ensure(ctl, &request, "restore an exchange", &answer);
     made->exchanges += result == 0 && answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
     return result;
 }

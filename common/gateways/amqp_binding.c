@@ -120,10 +120,15 @@ static const char *line_read(struct span line, struct buf *room, struct amqp_bin
     return NULL;
 }
 
+bool amqp_binding_read(struct span line, struct buf *room, struct amqp_binding *ret_binding)
+{
+    return line_read(line, room, ret_binding) == NULL;
+}
+
 bool amqp_binding_next(struct span *rest, struct buf *room, struct amqp_binding *ret_binding)
 {
     while (rest->size != 0) {
-        if (line_read(str_take(rest, '\n'), room, ret_binding) == NULL) {
+        if (amqp_binding_read(str_take(rest, '\n'), room, ret_binding)) {
             return true;
         }
     }
@@ -201,42 +206,4 @@ bool amqp_bindings_add(struct buf *lines, struct span more)
     }
     hash_destroy(&seen);
     return lines->size != size_before;
-}
-
-/* `only` is the line of a binding from the source, or empty for all. */
-static bool remove_lines(struct buf *lines, struct span source, struct span only)
-{
-    LOCAL_BUF(kept);
-    LOCAL_BUF(room);
-    bool has_removed = false;
-    for (struct span rest = buf_span(lines); rest.size != 0;) {
-        LOCAL_BUF(written);
-        struct amqp_binding binding;
-        struct span line = str_take(&rest, '\n');
-        bool goes = line_read(line, &room, &binding) == NULL && span_equal(binding.source, source);
-        if (goes && only.size != 0) {
-            amqp_binding_put(&written, &binding);
-            goes = span_equal(buf_span(&written), only);
-        }
-        has_removed |= goes;
-        if (!goes) {
-            line_append(&kept, line);
-        }
-    }
-    if (has_removed) {
-        buf_set(lines, buf_span(&kept));
-    }
-    return has_removed;
-}
-
-bool amqp_bindings_remove(struct buf *lines, const struct amqp_binding *binding)
-{
-    LOCAL_BUF(line);
-    amqp_binding_put(&line, binding);
-    return remove_lines(lines, binding->source, buf_span(&line));
-}
-
-bool amqp_bindings_remove_source(struct buf *lines, struct span source)
-{
-    return remove_lines(lines, source, span_of(""));
 }

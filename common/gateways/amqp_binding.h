@@ -17,16 +17,17 @@ struct amqp_binding {
 
 /* Append its line, without a newline. Equal bindings get equal lines. */
 void amqp_binding_put(struct buf *out, const struct amqp_binding *self);
-/* Read the next valid line. The result borrows from `room`, whose content is replaced. */
+/* Returns false if the line is not valid. The result borrows from `room`, whose content is
+ * replaced. */
+bool amqp_binding_read(struct span line, struct buf *room, struct amqp_binding *ret_binding);
+/* The same for the next valid line. */
 bool amqp_binding_next(struct span *rest, struct buf *room, struct amqp_binding *ret_binding);
 /* Are all lines valid or empty? If not, append "line 3: " and a reason. */
 bool amqp_bindings_check(struct span lines, struct buf *problem);
 
-/* These three return true if they have changed `lines`. Other lines stay as they were written.
- * amqp_bindings_add appends those of `more` that are missing. */
+/* Append those bindings of `more` that are missing. Returns true if there were any. The other lines
+ * stay as they were written. */
 bool amqp_bindings_add(struct buf *lines, struct span more);
-bool amqp_bindings_remove(struct buf *lines, const struct amqp_binding *binding);
-bool amqp_bindings_remove_source(struct buf *lines, struct span source);
 
 /* Would a headers exchange take these arguments? If not, append the words for code 406. */
 bool amqp_binding_check_match(struct span arguments, struct buf *problem);

@@ -12,6 +12,7 @@
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_policy.h"
 #include "common/gateways/amqp_queue.h"
+#include "common/wire/bindings.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -395,20 +396,47 @@ static bool settle(const struct import_vhost *self, struct thing *thing, struct 
     return true;
 }
 
-/* Append the field `bindings` to a specification, if the file adds any. */
-static void put_bindings(const struct thing *thing, struct buf *spec, struct buf *problem)
+/* Append the field `bindings` to a specification, if the file adds any. `later` gets the new lines
+ * that do not fit into that field. */
+static void put_bindings(const struct thing *thing, struct buf *spec, struct buf *later)
 {
     LOCAL_BUF(lines);
-    struct span stored = buf_span(&thing->spec);
-    buf_set(&lines, thing->is_exchange ? exchange_spec_view(stored).bindings
-                                       : stream_spec_view(stored).bindings);
-    if (amqp_bindings_add(&lines, buf_span(&thing->lines))) {
-        pb_append_bytes(spec, thing->is_exchange ? EXCHANGE_SPEC__BINDINGS : STREAM_SPEC__BINDINGS,
-                        buf_span(&lines));
+    struct span stored = thing->is_exchange ? exchange_spec_view(buf_span(&thing->spec)).bindings
+                                            : stream_spec_view(buf_span(&thing->spec)).bindings;
+    buf_set(&lines, stored);
+    if (!amqp_bindings_add(&lines, buf_span(&thing->lines))) {
+        return;
     }
-    if (lines.size > SPEC_STREAM_BINDINGS_LIMIT) {
-        buf_set(problem, span_of("its bindings may have 256 KiB"));
+    struct span rest = buf_span(&lines);
+    struct span first = bindings_take_lines(&rest);
+    if (first.size <= stored.size) {
+        buf_set(later, span_after(buf_span(&lines), stored.size));
+        return;
     }
+    pb_append_bytes(spec, thing->is_exchange ? EXCHANGE_SPEC__BINDINGS : STREAM_SPEC__BINDINGS,
+                    first);
+    buf_set(later, rest);
+}
+
+/* Add the lines in parts, each of which ends a batch: see import_can_be_tried. */
+static void batch_add_lines(struct import_vhost *self, const struct thing *thing, struct span lines)
+{
+    while (lines.size != 0) {
+        batch_add(self, false,
+                  (struct ensure_view){.kind = thing->is_exchange ? RAILGUN__KIND__KIND_EXCHANGE
+                                                                  : RAILGUN__KIND__KIND_STREAM,
+                                       .name = buf_span(&thing->native),
+                                       WITH_MESSAGE(binding_change, binding_change,
+                                                    .added = bindings_take_lines(&lines))});
+        batch_end(self);
+    }
+}
+
+bool import_can_be_tried(struct span ensure_all)
+{
+    struct view_list ensures = ensure_all_view(ensure_all).ensures;
+    struct span first;
+    return !view_next_bytes(&ensures, &first) || !ensure_view(first).has_binding_change;
 }
 
 static int plan_thing(struct import_vhost *self, struct thing *thing)
@@ -418,6 +446,7 @@ static int plan_thing(struct import_vhost *self, struct thing *thing)
     LOCAL_BUF(problem);
     LOCAL_BUF(name);
     LOCAL_BUF(spec);
+    LOCAL_BUF(later);
     struct amqp_declared declared;
     bool is_amqp = settle(self, thing, &room, &declared, &problem);
     declared.vhost = span_of(self->name);
@@ -426,7 +455,7 @@ static int plan_thing(struct import_vhost *self, struct thing *thing)
         (void) (thing->is_exchange ? amqp_exchange_check
                                    : amqp_queue_check)(&declared, &problem); /* `problem` tells */
     }
-    put_bindings(thing, &spec, &problem);
+    put_bindings(thing, &spec, &later);
     buf_set(&name, thing->name != NULL ? span_of(thing->name) : declared.name);
     const struct part part = part_of(self, thing->is_exchange, buf_text(&name));
     if (definitions_skip(self->file, part) || problem.size != 0) {
@@ -438,14 +467,16 @@ static int plan_thing(struct import_vhost *self, struct thing *thing)
     if (thing->is_exchange && is_amqp) {
         put_exchange(self, thing, declared, &spec);
     }
-    if (spec.size != 0 || thing->item != NULL) {
+    bool changes = spec.size + later.size != 0;
+    if (changes || thing->item != NULL) {
         bool is_new = thing->item != NULL && thing->version == 0;
         definitions_note(self->file, part,
-                         is_new           ? IMPORT_CREATE
-                         : spec.size != 0 ? IMPORT_UPDATE
-                                          : IMPORT_KEEP);
+                         is_new    ? IMPORT_CREATE
+                         : changes ? IMPORT_UPDATE
+                                   : IMPORT_KEEP);
     }
     self->batch_things += spec.size != 0;
+    batch_add_lines(self, thing, buf_span(&later));
     if (self->batch_things == BATCH_THINGS_MAX || self->batch.size > BATCH_BYTES_MAX) {
         batch_end(self);
     }

@@ -27,4 +27,8 @@ int import_vhost_step(struct import_vhost *self);
 bool import_vhost_is_planned(const struct import_vhost *self);
 void import_vhost_destroy(struct import_vhost **self); /* accepts NULL */
 
+/* Can a dry run check this planned EnsureAll? Not if it only adds further bindings to an object,
+ * which an earlier request may have to create. */
+bool import_can_be_tried(struct span ensure_all);
+
 #endif

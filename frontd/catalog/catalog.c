@@ -12,10 +12,12 @@
 #include "common/base/name.h"
 #include "common/base/search.h"
 #include "common/gateways/kafka_txn.h"
+#include "common/wire/bindings.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
+#include "common/wire/fields.h"
 
 #include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/exchanges.h"
@@ -60,6 +62,7 @@ struct catalog {
     catalog_event_fn *on_event;
     void *event_ud;
     struct catalog_observer observer;
+    const struct stream *kept; /* is being changed, but keeps its name and its bindings */
     struct catalog_exchanges *exchanges;
     struct dead_sources *dead_sources;
     struct subjects *subjects;
@@ -196,7 +199,7 @@ static void stream_announce(struct catalog *self, struct stream *stream, bool ha
     if (self->on_stream != NULL) {
         self->on_stream(self->ud, &stream->view, has_come);
     }
-    if (self->observer.on_stream != NULL) {
+    if (self->observer.on_stream != NULL && stream != self->kept) {
         self->observer.on_stream(self->observer.ud, &stream->view, has_come);
     }
 }
@@ -254,6 +257,7 @@ static void stream_remove(struct catalog *self, struct stream *stream)
     hash_destroy(&stream->groups);
     (void) hash64_remove(self->by_log_group, stream->view.log_group);
     stream_unname(self, stream);
+    line_set_destroy(&stream->view.bindings);
     mem_free(stream->bytes);
     mem_free(stream);
 }
@@ -298,8 +302,19 @@ static uint8_t *entry_own(struct span message, struct span path, struct span *re
     return bytes;
 }
 
+/* Append a CatalogStream without its bindings. Returns all bytes of `out`. */
+static struct span put_without_bindings(struct buf *out, const struct catalog_stream *stream)
+{
+    pb_append_without(out, stream->message, CATALOG_STREAM__SPEC);
+    size_t spec = pb_begin(out, CATALOG_STREAM__SPEC);
+    (void) bindings_put_spec(out, stream->spec, span_of("")); /* returns `out` */
+    pb_end(out, spec);
+    return buf_span(out);
+}
+
 static int catalog_put_stream(struct catalog *self, struct span message)
 {
+    LOCAL_BUF(shorter);
     struct catalog_stream view;
     uint8_t room[NAME_PATH_SIZE_MAX];
     int result = stream_entry_read(message, &view);
@@ -317,6 +332,11 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     if (!is_new && view.deleted_us != 0) {
         stream_tell(self, stream, CATALOG_DELETED);
     }
+    struct span lines = stream_spec_view(view.spec).bindings;
+    bool keeps_bindings = stream != NULL && hash_get(self->by_path, path) == stream &&
+                          view.deleted_us == 0 && lines.size != 0 &&
+                          span_equal(lines, line_set_text(stream->view.bindings));
+    self->kept = keeps_bindings ? stream : NULL;
     if (stream == NULL) {
         stream = MEM_NEW(struct stream);
         /* the key was not in the table */
@@ -326,13 +346,20 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     }
     uint8_t *old = stream->bytes;
     size_t group_count = stream->view.group_count;
+    message = lines.size != 0 ? put_without_bindings(&shorter, &view) : message;
+    line_set_destroy(&stream->view.bindings);
     stream->bytes = entry_own(message, path, &stream->path);
     /* cannot fail: the same bytes were read above */
     (void) stream_entry_read(span_make(stream->bytes, message.size), &stream->view);
     stream->view.group_count = group_count;
+    stream->view.bindings = lines.size != 0 ? line_set_new(lines) : NULL;
     stream->generation = self->generation;
     mem_free(old);
     stream_name(self, stream);
+    self->kept = NULL;
+    if (keeps_bindings && self->observer.on_settings != NULL) {
+        self->observer.on_settings(self->observer.ud, &stream->view);
+    }
     dead_sources_forget_verdicts(self->dead_sources);
     HASH_EACH (struct group, group, stream->groups) {
         group->view.stream = stream->view.name;
@@ -450,6 +477,28 @@ static void catalog_drop(struct catalog *self, bool is_stream, uint64_t id)
     }
 }
 
+/* After an interrupted snapshot, the object may be newer than the change, and so gone or without
+ * bindings. Then the whole object follows. */
+static void catalog_change_bindings(struct catalog *self, struct span message)
+{
+    struct catalog_bindings_view item = catalog_bindings_view(message);
+    const struct binding_change_view change = binding_change_view(item.change);
+    const struct catalog_stream *stream = catalog_find_log_group(self, item.log_group);
+    const struct stream *entry = hash64_get(self->by_log_group, item.log_group);
+    const struct catalog_exchange *exchange =
+        catalog_find_exchange(self, item.namespace_, item.exchange);
+    struct line_set *lines = entry != NULL      ? entry->view.bindings
+                             : exchange != NULL ? exchange->bindings
+                                                : NULL;
+    if (lines == NULL) {
+        return;
+    }
+    line_set_change(lines, change.removed, change.added);
+    if (self->observer.on_bindings != NULL && (stream != NULL || exchange != NULL)) {
+        self->observer.on_bindings(self->observer.ud, stream, exchange, &change);
+    }
+}
+
 static int catalog_apply_item(struct catalog *self, const struct catalog_changes_view *changes,
                               const struct view_item *item)
 {
@@ -466,6 +515,8 @@ static int catalog_apply_item(struct catalog *self, const struct catalog_changes
         error = catalog_exchanges_put(self->exchanges, item->bytes, self->generation);
     } else if (item->list == &changes->exchanges_deleted) {
         error = catalog_exchanges_drop(self->exchanges, item->bytes);
+    } else if (item->list == &changes->bindings) {
+        catalog_change_bindings(self, item->bytes);
     } else if (item->list == &changes->rosters) {
         rosters_put(&self->rosters, item->bytes, self->generation);
     } else if (item->list == &changes->users) {

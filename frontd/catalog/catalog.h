@@ -23,9 +23,9 @@ struct catalog_stream {
     uint64_t log_group;
     uint64_t version;
     uint64_t created_us;
-    struct span spec;          /* StreamSpec message bytes */
-    struct span message;       /* the whole CatalogStream */
-    struct line_set *bindings; /* not filled yet: read `spec` */
+    struct span spec;          /* StreamSpec message bytes, without `bindings` */
+    struct span message;       /* the whole CatalogStream, with that `spec` */
+    struct line_set *bindings; /* NULL: there are none */
     struct span origins;       /* as in CatalogStream */
     uint64_t deleted_us;       /* 0 if not deleted */
     uint32_t home;             /* the node of its only replica, or of its first leader */
@@ -58,8 +58,8 @@ struct catalog_exchange {
     struct span name;
     uint64_t version;
     uint64_t created_us;
-    struct span spec;          /* ExchangeSpec message bytes */
-    struct line_set *bindings; /* not filled yet: read `spec` */
+    struct span spec;          /* ExchangeSpec message bytes, without `bindings` */
+    struct line_set *bindings; /* NULL: there are none */
 };
 
 struct users;

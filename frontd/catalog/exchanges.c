@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/search.h"
+#include "common/wire/bindings.h"
 #include "common/wire/catalog.view.h"
 
 #include "frontd/catalog/observer.h"
@@ -48,6 +49,7 @@ static void exchange_entry_remove(struct catalog_exchanges *self, struct exchang
     announce(self, entry, false);
     MEM_FREE(self->sorted);
     (void) hash_remove(self->by_key, entry->key);
+    line_set_destroy(&entry->view.bindings);
     buf_release(&entry->bytes);
     mem_free(entry);
 }
@@ -79,14 +81,15 @@ int catalog_exchanges_put(struct catalog_exchanges *self, struct span message, u
     struct exchange_entry *entry = MEM_NEW(struct exchange_entry);
     name_join(&entry->bytes, view.namespace_, view.name);
     size_t key_size = entry->bytes.size;
-    buf_append(&entry->bytes, view.spec);
-    const uint8_t *bytes = buf_span(&entry->bytes).data;
+    struct span lines = exchange_spec_view(view.spec).bindings;
+    const uint8_t *bytes = bindings_put_spec(&entry->bytes, view.spec, span_of("")).data;
     entry->key = span_make(bytes, key_size);
     entry->view.version = view.version;
     entry->view.created_us = view.created_us;
     entry->view.namespace_ = span_make(bytes, view.namespace_.size);
     entry->view.name = span_make(bytes + view.namespace_.size + 1, view.name.size);
-    entry->view.spec = span_make(bytes + key_size, view.spec.size);
+    entry->view.spec = span_after(buf_span(&entry->bytes), key_size);
+    entry->view.bindings = lines.size != 0 ? line_set_new(lines) : NULL;
     entry->generation = generation;
     (void) hash_put(self->by_key, entry->key, entry); /* the key was not in the table */
     MEM_FREE(self->sorted);

@@ -72,6 +72,7 @@ static struct head head_of_kind(uint32_t type, struct span body)
         self.allows_loss = ensure.allow_data_loss;
         self.needs_one = start.at == RAILGUN__START__AT__AT_OFFSET ? "a start at an offset"
                          : ensure.has_unchanged_since              ? "unchanged_since"
+                         : ensure.has_binding_change               ? "binding_change"
                                                                    : NULL;
     } else if (type == BODY(DELETE)) {
         struct delete_view delete = delete_view(body);

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/wire/bindings.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
@@ -143,12 +144,15 @@ static void stream_head(struct buf *out, const struct session *session,
                         const struct catalog_stream *stream)
 {
     LOCAL_BUF(room);
-    VIEW_WRITE(out, stream_info, WITH(name, stream->name), WITH(stream_id, uuid_span(&stream->id)),
-               WITH(version, stream->version),
-               WITH(spec, gateway_spec_in_fields(GATEWAY_STREAM, stream->spec, &room)),
-               WITH(created_us, stream->created_us), WITH(groups, (uint32_t) stream->group_count),
-               WITH(log_group, stream->log_group),
-               .locked = catalog_stream_view(stream->message).locked);
+    LOCAL_BUF(spec);
+    VIEW_WRITE(
+        out, stream_info, WITH(name, stream->name), WITH(stream_id, uuid_span(&stream->id)),
+        WITH(version, stream->version),
+        WITH(spec,
+             bindings_put_spec(&spec, gateway_spec_in_fields(GATEWAY_STREAM, stream->spec, &room),
+                               line_set_text(stream->bindings))),
+        WITH(created_us, stream->created_us), WITH(groups, (uint32_t) stream->group_count),
+        WITH(log_group, stream->log_group), .locked = catalog_stream_view(stream->message).locked);
     dead_sources_put_origins(catalog_dead_sources(session->frontd->catalog), stream,
                              STREAM_INFO__ORIGINS, out);
 }

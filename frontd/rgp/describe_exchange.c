@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/name.h"
+#include "common/wire/bindings.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -190,8 +191,11 @@ int describe_exchange(struct session *self, const struct frame_view *view, struc
     struct buf *known = &gathering->asker->keep;
     pb_append_bytes(known, EXCHANGE_INFO__NAME, name);
     if (stored != NULL) {
-        VIEW_WRITE(known, exchange_info, WITH(version, stored->version), WITH(spec, stored->spec),
-                   WITH(created_us, stored->created_us));
+        LOCAL_BUF(spec);
+        VIEW_WRITE(
+            known, exchange_info, WITH(version, stored->version),
+            WITH(spec, bindings_put_spec(&spec, stored->spec, line_set_text(stored->bindings))),
+            WITH(created_us, stored->created_us));
     }
     sum_add(&gathering->parts, buf_span(&info));
     VIEW_WRITE(&meta, route_exchange, WITH(namespace_, self->namespace_), WITH(name, name));

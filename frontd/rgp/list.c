@@ -143,6 +143,7 @@ static void list_streams(const struct session *self, struct list_items *items, u
         held_topics_explain(&held, catalog, stream, &waits_for);
         stream_append(out, stream, buf_span(&waits_for));
         if (list->counts && !list->details) {
+            spec.bindings = line_set_text(stream->bindings);
             routing_append(out, &spec);
         }
         if (list->has_known) {
@@ -272,10 +273,10 @@ static void list_exchanges(const struct session *self, const Railgun__List *list
         size_t item = pb_begin(out, LIST_OK__ITEMS);
         VIEW_WRITE(out, list_item, WITH(name, exchange->name), WITH(version, exchange->version),
                    WITH(created_us, exchange->created_us), .description = spec.description);
-        if (list->details && spec.gateway.size + spec.bindings.size != 0) {
+        if (list->details && spec.gateway.size + line_set_size(exchange->bindings) != 0) {
             VIEW_WRITE(out, list_item,
                        WITH_MESSAGE(spec, stream_spec, .gateway = spec.gateway,
-                                    .bindings = spec.bindings));
+                                    .bindings = line_set_text(exchange->bindings)));
         }
         pb_end(out, item);
         after = exchange->name;
@@ -285,9 +286,9 @@ static void list_exchanges(const struct session *self, const Railgun__List *list
 /* Returns 0 for an exchange that AMQP does not use. */
 static uint64_t mark_of(const struct catalog_exchange *exchange)
 {
-    struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
-    return spec.gateway.size + spec.bindings.size != 0
-               ? hash_bytes(exchange->spec, hash_bytes(exchange->name, 0)) | 1
+    struct span lines = line_set_text(exchange->bindings);
+    return exchange_spec_view(exchange->spec).gateway.size + lines.size != 0
+               ? hash_bytes(lines, hash_bytes(exchange->spec, hash_bytes(exchange->name, 0))) | 1
                : 0;
 }
 
@@ -313,10 +314,10 @@ static void list_routing_exchanges(const struct session *self, const Railgun__Li
          (exchange = catalog_next_exchange(catalog, namespace_of(self, list), after, all)) != NULL;
          after = exchange->name) {
         struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
-        struct list_item_view item = {
-            .name = exchange->name,
-            .mark = mark_of(exchange),
-            WITH_MESSAGE(spec, stream_spec, .gateway = spec.gateway, .bindings = spec.bindings)};
+        struct list_item_view item = {.name = exchange->name,
+                                      .mark = mark_of(exchange),
+                                      WITH_MESSAGE(spec, stream_spec, .gateway = spec.gateway,
+                                                   .bindings = line_set_text(exchange->bindings))};
         if (item.mark == 0) {
             continue;
         }

@@ -66,7 +66,7 @@ static void put_spec(const struct list_items *self, const struct catalog_stream 
     if (!self->list->details) {
         VIEW_WRITE(self->out, list_item,
                    WITH_MESSAGE(spec, stream_spec, .queue = spec.queue, .transient = spec.transient,
-                                .bindings = spec.bindings, .awaits = spec.awaits,
+                                .bindings = line_set_text(stream->bindings), .awaits = spec.awaits,
                                 .moved_to = spec.moved_to));
         return;
     }

@@ -3,6 +3,7 @@
 #include "frontd/session/audit.h"
 
 #include "common/base/err.h"
+#include "common/base/line_set.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
@@ -219,14 +220,10 @@ static void put_prefixed(struct buf *out, const char *prefix, struct span text)
 /* Append the lines that go, and those that come. One that has moved may be among both. */
 static void put_changed_lines(struct buf *out, struct span before, struct span after)
 {
-    while (before.size != 0) {
-        struct span line = str_take(&before, '\n');
-        struct span rest = after;
-        if (span_equal(line, str_take(&rest, '\n'))) {
-            after = rest;
-        } else {
-            put_prefixed(out, " -", line);
-        }
+    LOCAL_BUF(removed);
+    after = line_set_diff(before, after, &removed);
+    for (struct span rest = buf_span(&removed); rest.size != 0;) {
+        put_prefixed(out, " -", str_take(&rest, '\n'));
     }
     while (after.size != 0) {
         put_prefixed(out, " +", str_take(&after, '\n'));

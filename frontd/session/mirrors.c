@@ -58,9 +58,10 @@ static bool is_own_change(const struct session *session, const struct frame_view
         return span_is(stream_spec_view(wanted).copy_of, session->mirror);
     }
     if (view->field == FRAME__ENSURE && head.kind == RAILGUN__KIND__KIND_EXCHANGE) {
-        struct exchange_spec_view wanted = exchange_spec_view(ensure_view(view->body).exchange);
-        return wanted.gateway.size + wanted.bindings.size != 0 && !wanted.has_max_topics &&
-               !wanted.has_max_fanout; /* only the routes to its copies */
+        struct ensure_view ensure = ensure_view(view->body);
+        struct exchange_spec_view wanted = exchange_spec_view(ensure.exchange);
+        return wanted.gateway.size + wanted.bindings.size + ensure.binding_change.size != 0 &&
+               !wanted.has_max_topics && !wanted.has_max_fanout; /* only the routes to its copies */
     }
     if (view->field == FRAME__DELETE && head.kind == RAILGUN__KIND__KIND_STREAM) {
         struct delete_view ask = delete_view(view->body); /* to copy it anew; the same check */

@@ -10,6 +10,7 @@
 #include "common/gateways/amqp_queue.h"
 #include "common/gateways/gateway_state.h"
 #include "common/gateways/kafka_share.h"
+#include "common/wire/bindings.h"
 #include "common/wire/client.view.h"
 #include "common/wire/scan.h"
 #include "common/wire/settings.h"
@@ -25,6 +26,7 @@ struct check {
     const struct frame_view *view;
     struct span name; /* of the stream or exchange */
     bool is_servers_own;
+    struct span added; /* by its BindingChange */
 };
 
 static int refuse(const struct check *self, const char *field, const char *reason)
@@ -47,29 +49,39 @@ static int require(const struct check *self, enum access_verb verb, enum rules_k
                         &(struct rules_wish){verb, kind, self->name, span_of(group)});
 }
 
-static int check_bindings(const struct check *self, enum rules_kind kind, struct span stored,
-                          struct span wanted)
+/* Check valid lines that are to be added. */
+static int check_added(const struct check *self, enum rules_kind kind, struct span added)
 {
-    LOCAL_BUF(all);
     LOCAL_BUF(room);
-    if (wanted.size == 0 || wanted.size > SPEC_STREAM_BINDINGS_LIMIT ||
-        span_equal(stored, wanted)) {
-        return 0; /* raftd refuses a long text */
-    }
-    if (!amqp_bindings_check(wanted, &room)) {
-        return refuse(self, "bindings", buf_text(&room));
-    }
-    buf_set(&all, stored);
-    if (!amqp_bindings_add(&all, wanted)) {
-        return 0;
-    }
-    struct span added = span_after(buf_span(&all), stored.size);
     for (struct amqp_binding binding; amqp_binding_next(&added, &room, &binding);) {
         if (!auth_allows_foreign(self->session, ACCESS_CONSUME, RULES_EXCHANGE, binding.source)) {
             return deny(self, "bindings: this needs consume", binding.source);
         }
     }
     return require(self, ACCESS_PUB, kind, "");
+}
+
+/* `whole` is the spec's field `bindings`. raftd refuses a request that has a BindingChange, too. */
+static int check_bindings(const struct check *self, enum rules_kind kind, struct line_set *stored,
+                          struct span whole)
+{
+    LOCAL_BUF(all);
+    LOCAL_BUF(problem);
+    struct span wanted = self->added.size != 0 ? self->added : whole;
+    if (wanted.size == 0 || wanted.size > BINDINGS_REQUEST_MAX) {
+        return 0; /* raftd refuses a long text */
+    }
+    buf_set(&all, line_set_text(self->added.size != 0 ? NULL : stored));
+    size_t stored_size = all.size;
+    if (span_equal(buf_span(&all), wanted)) {
+        return 0;
+    }
+    if (!amqp_bindings_check(wanted, &problem)) {
+        return refuse(self, "bindings", buf_text(&problem));
+    }
+    return amqp_bindings_add(&all, wanted)
+               ? check_added(self, kind, span_after(buf_span(&all), stored_size))
+               : 0;
 }
 
 static bool has_mark(const struct catalog_stream *stream)
@@ -101,10 +113,10 @@ static int check_stream(const struct check *self, struct stream_spec_view wanted
     }
     if ((amqp_relay_is_marked(wanted.gateway) ||
          named_rules_is_relay(named_rules_of(self->session), self->name)) &&
-        (wanted.queue || wanted.bindings.size + wanted.subjects.size != 0)) {
+        (wanted.queue || wanted.bindings.size + self->added.size + wanted.subjects.size != 0)) {
         return auth_refuse(self->session, self->view, NULL, RELAY_IS_CLOSED);
     }
-    struct span stored = stream != NULL ? stream_spec_view(stream->spec).bindings : span_of("");
+    struct line_set *stored = stream != NULL ? stream->bindings : NULL;
     return self->is_servers_own ? 0 : check_bindings(self, RULES_STREAM, stored, wanted.bindings);
 }
 
@@ -157,8 +169,8 @@ static int check_exchange(const struct check *self, struct span spec)
         self->session->frontd->catalog, self->session->namespace_, self->name);
     struct span stored = exchange != NULL ? exchange->spec : span_of("");
     struct exchange_spec_view wanted = exchange_spec_view(spec);
-    int result =
-        check_bindings(self, RULES_EXCHANGE, exchange_spec_view(stored).bindings, wanted.bindings);
+    int result = check_bindings(self, RULES_EXCHANGE, exchange != NULL ? exchange->bindings : NULL,
+                                wanted.bindings);
     if (result != 0 || wanted.gateway.size == 0 ||
         wanted.gateway.size > SPEC_EXCHANGE_GATEWAY_LIMIT) {
         return result;
@@ -242,7 +254,14 @@ int queue_rights_check_ensure(struct session *session, const struct frame_view *
     struct ensure_view wanted = ensure_view(buf_span(&body));
     const struct check check = {session, view, wanted.name,
                                 session->mirror != NULL ||
-                                    session_is_marked(session, view->corr, SESSION_CORR_OWN)};
+                                    session_is_marked(session, view->corr, SESSION_CORR_OWN),
+                                binding_change_view(wanted.binding_change).added};
+    if (wanted.has_binding_change &&
+        !catalog_has_level(session->frontd->catalog, CLUSTER_LEVEL_SEVEN)) {
+        /* A raftd of release 0.5.0 would ignore the field. */
+        return frame_refuse(session, view, ERR_UNSUPPORTED,
+                            "binding_change, and so more than 256 KiB of bindings, " NEEDS_UPGRADE);
+    }
     if (wanted.kind == RAILGUN__KIND__KIND_EXCHANGE) {
         int result = check_level(&check, wanted.exchange);
         return result != 0 || check.is_servers_own ? result

@@ -182,7 +182,7 @@ bool auth_sees_exchange(const struct session *session, const struct catalog_exch
 {
     const struct identity *who = &session->who;
     struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
-    if (who->rules == NULL || spec.gateway.size + spec.bindings.size == 0) {
+    if (who->rules == NULL || spec.gateway.size + line_set_size(exchange->bindings) == 0) {
         return true;
     }
     /* A mirror's user only reads. */

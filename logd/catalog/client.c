@@ -9,6 +9,7 @@
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/daemon/nodes.h"
+#include "common/wire/bindings.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/base/clocks.h"
@@ -315,11 +316,18 @@ void catalog_client_on_down(struct catalog_client *self, struct bus_link *link)
 
 /* --- streams --- */
 
-static void config_pack(struct buf *out, const struct catalog_stream_view *stream, struct span path)
+/* Long bindings are left out, because logd is not told of their changes. */
+static void config_pack(struct buf *out, const struct catalog_stream_view *stream, struct span path,
+                        uint32_t level)
 {
+    LOCAL_BUF(room);
+    bool has_long = level >= CLUSTER_LEVEL_SEVEN &&
+                    stream_spec_view(stream->spec).bindings.size > BINDINGS_SHORT_MAX;
+    struct span spec =
+        has_long ? bindings_put_spec(&room, stream->spec, span_of("")) : stream->spec;
     buf_reset(out);
     VIEW_WRITE(out, entry_config, WITH(stream_id, stream->stream_id), WITH(name, path),
-               WITH(version, stream->version), WITH(spec, stream->spec));
+               WITH(version, stream->version), WITH(spec, spec));
     if (stream->repair.size != 0) {
         VIEW_WRITE(out, entry_config,
                    WITH(sender_id, catalog_repair_view(stream->repair).sender_id),
@@ -331,7 +339,7 @@ static void config_take(struct stream *stream, const struct catalog_stream_view 
                         struct span path)
 {
     LOCAL_BUF(packed);
-    config_pack(&packed, told, path);
+    config_pack(&packed, told, path, stream->logd->mode.level);
     const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
     if (stream_has_newer_config(stream, buf_span(&packed))) {
         log_error("the catalogue's configuration of a stream is older than the stream's own",

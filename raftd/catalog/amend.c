@@ -15,14 +15,25 @@ static void skip_below(struct cluster_skipped *skipped, uint64_t *next, uint64_t
     }
 }
 
-static void take_settings(struct catalog_stream *stream, const Railgun__CatalogStream *message)
+/* Replace the stored settings. Long bindings are not among the given ones: see amend_bindings. */
+static void replace_spec(const struct catalog *self, struct spec *stored, struct spec *given)
+{
+    unsigned field = spec_bindings_field(stored->kind);
+    if (!spec_is_given(given, field) && catalog_has_long_bindings(self, stored)) {
+        spec_set_text(given, field, spec_text(stored, field));
+    }
+    catalog_restore_spec(stored, given);
+}
+
+static void take_settings(const struct catalog *self, struct catalog_stream *stream,
+                          const Railgun__CatalogStream *message)
 {
     struct spec spec;
     spec_from_stream(message->spec, &spec);
     spec_set_text(&spec, SPEC_STREAM_MIRROR_SECRET,
                   message->name != NULL ? message->mirror_secret
                                         : spec_text(&stream->spec, SPEC_STREAM_MIRROR_SECRET));
-    catalog_restore_spec(&stream->spec, &spec);
+    replace_spec(self, &stream->spec, &spec);
     stream->version = message->version;
 }
 
@@ -65,7 +76,7 @@ static int amend_stream(struct catalog *self, const Railgun__CatalogStream *mess
         return ERR_NOT_FOUND;
     }
     if (message->version >= stream->version + (message->name == NULL)) {
-        take_settings(stream, message);
+        take_settings(self, stream, message);
         catalog_stamp(self, &stream->changed_at);
     }
     if (message->name != NULL) {
@@ -106,9 +117,19 @@ static void amend_exchange(struct catalog *self, const Railgun__CatalogExchange 
     exchange->version = message->version;
     catalog_stamp(self, &exchange->changed_at);
     spec_from_exchange(message->spec, &spec);
-    catalog_restore_spec(&exchange->spec, &spec);
+    replace_spec(self, &exchange->spec, &spec);
     catalog_tell(self,
                  &(struct catalog_change){.kind = CATALOG_EXCHANGE_PUT, .exchange = exchange});
+}
+
+static void amend_bindings(struct catalog *self, const Railgun__CatalogBindings *message)
+{
+    struct catalog_stream *stream = hash64_get(self->streams_by_group, message->log_group);
+    struct catalog_exchange *exchange = catalog_exchange_of(
+        self, span_or_empty(message->namespace_), span_or_empty(message->exchange));
+    if (stream != NULL || exchange != NULL) {
+        catalog_change_bindings(self, stream, exchange, message->change);
+    }
 }
 
 int catalog_apply_amendment(struct catalog *self, const Railgun__CatalogAmendment *message,
@@ -131,6 +152,8 @@ int catalog_apply_amendment(struct catalog *self, const Railgun__CatalogAmendmen
         }
     } else if (exchange != NULL && exchange->namespace_ != NULL && exchange->name != NULL) {
         amend_exchange(self, exchange);
+    } else if (message->bindings != NULL && message->bindings->change != NULL) {
+        amend_bindings(self, message->bindings);
     } else if (message->has_user_change) {
         outcome->error = catalog_change_users(self, bytes_of(message->user_change));
     } else {

@@ -505,7 +505,13 @@ int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *co
         catalog_dead_create(self, &request, &dlq, ret_decision);
     }
     bool changes = ret_decision->action != ENSURE_DO_NOTHING;
-    if (changes && request.kind == SPEC_STREAM) {
+    if (changes && request.binding_change != NULL) {
+        catalog_change_bindings(
+            self,
+            request.kind == SPEC_STREAM ? catalog_stream_of(self, request.namespace_, request.name)
+                                        : NULL,
+            catalog_exchange_of(self, request.namespace_, request.name), request.binding_change);
+    } else if (changes && request.kind == SPEC_STREAM) {
         put_stream(self, &request, &fresh, ret_decision);
     } else if (changes && request.kind == SPEC_GROUP) {
         put_group(self, &request, fresh.now_us, ret_decision);

@@ -42,9 +42,10 @@ enum catalog_change_kind {
     CATALOG_GROUP_GONE,
     CATALOG_EXCHANGE_PUT,
     CATALOG_EXCHANGE_GONE,
-    CATALOG_NODES_CHANGED, /* see catalog_nodes */
-    CATALOG_USERS_CHANGED, /* see catalog_users */
-    CATALOG_MODE_CHANGED,  /* see catalog_mode */
+    CATALOG_BINDINGS_CHANGED, /* some lines of the long bindings of the stream or the exchange */
+    CATALOG_NODES_CHANGED,    /* see catalog_nodes */
+    CATALOG_USERS_CHANGED,    /* see catalog_users */
+    CATALOG_MODE_CHANGED,     /* see catalog_mode */
     CATALOG_ROSTER_CHANGED,
 };
 struct catalog_change {
@@ -54,6 +55,7 @@ struct catalog_change {
     const struct catalog_exchange *exchange;
     struct span user_change; /* a UserChange; empty: all users and quotas were replaced */
     struct span roster;      /* a CatalogRoster */
+    struct span bindings;    /* a BindingChange */
 };
 typedef void catalog_change_fn(void *ud, const struct catalog_change *change);
 

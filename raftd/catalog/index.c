@@ -121,9 +121,8 @@ uint64_t index_filter_bytes(const struct spec *group)
     return size > SHORT_FILTER_SIZE ? size : 0;
 }
 
-uint64_t index_binding_bytes(const struct spec *spec)
+uint64_t index_binding_bytes(size_t size)
 {
-    size_t size = spec != NULL ? spec_bindings_size(spec) : 0;
     return size > SHORT_BINDINGS_SIZE ? size : 0;
 }
 
@@ -210,7 +209,8 @@ void index_put_stream(const struct catalog *catalog, const struct catalog_stream
     stream->counted_in = namespace_of(self, namespace_);
     remove_deleted(self, stream);
     set_use(self, stream, CATALOG_STREAMS, 1);
-    set_use(self, stream, CATALOG_BINDING_BYTES, index_binding_bytes(&stream->spec));
+    set_use(self, stream, CATALOG_BINDING_BYTES,
+            index_binding_bytes(spec_bindings_size(&stream->spec)));
     if (stream->deleted_us != 0) {
         add_deleted(self, stream);
     }
@@ -286,7 +286,7 @@ void index_put_exchange(const struct catalog *catalog, const struct catalog_exch
     struct catalog_exchange *exchange = hash_get(catalog->exchanges, span_of(given->key));
     if (exchange == given) {
         index_remove_exchange(catalog->index, exchange);
-        exchange->binding_bytes = index_binding_bytes(&exchange->spec);
+        exchange->binding_bytes = index_binding_bytes(spec_bindings_size(&exchange->spec));
         catalog->index->cluster.all[CATALOG_BINDING_BYTES] += exchange->binding_bytes;
     }
 }
@@ -312,7 +312,7 @@ static bool count_again(const struct catalog_stream *stream, struct usage *sum)
     uint64_t uses[CATALOG_RESOURCES] = {[CATALOG_STREAMS] = 1,
                                         [CATALOG_GROUPS] = stream->group_count,
                                         [CATALOG_BINDING_BYTES] =
-                                            index_binding_bytes(&stream->spec)};
+                                            index_binding_bytes(spec_bindings_size(&stream->spec))};
     bool is_right =
         entry == NULL
             ? stream->deleted_us == 0
@@ -351,7 +351,8 @@ bool index_is_exact(const struct catalog *catalog)
         is_right &= sum != NULL && count_again(stream, sum) && count_again(stream, &cluster);
     }
     HASH_EACH (const struct catalog_exchange, exchange, catalog->exchanges) {
-        cluster.all[CATALOG_BINDING_BYTES] += index_binding_bytes(&exchange->spec);
+        cluster.all[CATALOG_BINDING_BYTES] +=
+            index_binding_bytes(spec_bindings_size(&exchange->spec));
     }
     HASH_EACH (const struct namespace_usage, of, catalog->index->namespaces) {
         struct usage *sum = hash_remove(sums, span_of(of->name));

@@ -64,7 +64,7 @@ const struct list *index_dead_letters(const struct catalog_index *self, struct s
 
 /* The bytes that count towards the limits of filters and of bindings. Short ones are free. */
 uint64_t index_filter_bytes(const struct spec *group);
-uint64_t index_binding_bytes(const struct spec *spec); /* accepts NULL */
+uint64_t index_binding_bytes(size_t size);
 
 /* Are the numbers of objects right? index_is_exact counts everything again. */
 bool index_has_all(const struct catalog *catalog);

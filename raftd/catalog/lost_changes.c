@@ -3,7 +3,9 @@
 #include "raftd/catalog/lost_changes.h"
 
 #include "common/base/hint.h"
+#include "common/base/line_set.h"
 #include "common/base/str.h"
+#include "common/wire/bindings.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -81,6 +83,36 @@ static bool is_newer(uint64_t version, const struct spec *spec, uint64_t own_ver
     return version != own_version ? version > own_version : field < count;
 }
 
+/* --- bindings: long ones do not fit into the amendment of their object --- */
+
+static void omit_long_bindings(const struct lost_changes *self, struct spec *spec)
+{
+    if (catalog_has_long_bindings(self->own, spec)) {
+        spec->given &= ~SPEC_BIT(spec_bindings_field(spec->kind));
+    }
+}
+
+/* Tell the changes that follow the amendment of `object`. `own` may be NULL. */
+static void tell_bindings(const struct lost_changes *self, struct catalog_bindings_view object,
+                          const struct spec *own, const struct spec *saved)
+{
+    LOCAL_BUF(removed);
+    struct span wanted = line_set_text(saved->bindings);
+    if (wanted.size != 0 && !catalog_has_long_bindings(self->own, saved)) {
+        return;
+    }
+    bool keeps = own != NULL && catalog_has_long_bindings(self->own, own);
+    struct span added =
+        line_set_diff(line_set_text(keeps ? own->bindings : NULL), wanted, &removed);
+    struct binding_change_view rest = {.removed = buf_span(&removed), .added = added};
+    for (struct binding_change_view part; bindings_take_part(&rest, &part);) {
+        LOCAL_BUF(packed);
+        object.change_view = &part;
+        (void) catalog_bindings_view_write(&packed, &object); /* returns `packed` */
+        tell(self, object.log_group, NULL, CATALOG_AMENDMENT__BINDINGS, &packed);
+    }
+}
+
 /* --- groups --- */
 
 static void visit_deleted_groups(const struct lost_changes *self, const struct catalog_stream *own)
@@ -132,9 +164,16 @@ static void tell_stream(const struct lost_changes *self, const struct catalog_st
                         const char *event)
 {
     LOCAL_SECRET(packed);
-    catalog_stream_pack(stream, &packed);
+    const struct catalog_stream *own = catalog_find_log_group(self->own, stream->log_group);
+    struct catalog_stream shown = *stream;
+    omit_long_bindings(self, &shown.spec);
+    catalog_stream_pack(&shown, &packed);
     tell(self, stream->log_group, TEXT("stream '%s' was %s", stream->key, event),
          CATALOG_AMENDMENT__STREAM, &packed);
+    if (own == NULL || stream->version >= own->version) {
+        tell_bindings(self, (struct catalog_bindings_view){.log_group = stream->log_group},
+                      own != NULL ? &own->spec : NULL, &stream->spec);
+    }
 }
 
 /* What has become of a stream: a shallow copy. Returns false if the store has no say about it. */
@@ -356,9 +395,16 @@ static void visit_exchange(const struct lost_changes *self, const struct catalog
     const struct catalog_exchange *own = catalog_find_exchange(self->own, span_of(saved->key));
     if (own == NULL || is_newer(saved->version, &saved->spec, own->version, &own->spec)) {
         LOCAL_BUF(packed);
-        catalog_exchange_pack(saved, &packed);
+        struct catalog_exchange shown = *saved;
+        omit_long_bindings(self, &shown.spec);
+        catalog_exchange_pack(&shown, &packed);
         tell(self, 0, TEXT("exchange '%s' was %s", saved->key, own == NULL ? "created" : "changed"),
              CATALOG_AMENDMENT__EXCHANGE, &packed);
+        tell_bindings(
+            self,
+            (struct catalog_bindings_view){.namespace_ = name_path_namespace(span_of(saved->key)),
+                                           .exchange = span_of(saved->name)},
+            own != NULL ? &own->spec : NULL, &saved->spec);
     }
 }
 

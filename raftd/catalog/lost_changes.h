@@ -15,7 +15,7 @@ int lost_changes_read(const struct catalog *own, struct span content, struct cat
 
 struct lost_change {
     uint64_t log_group;  /* 0: it is not about a stream */
-    const char *text;    /* for people */
+    const char *text;    /* for people; NULL: the command belongs to the previous change */
     struct span command; /* a CatalogCommand; empty: none makes up for it */
 };
 

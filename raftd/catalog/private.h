@@ -60,6 +60,9 @@ void catalog_choose_for_trial(const struct catalog *trial, struct span namespace
 
 /* An Ensure must call this before it changes an object, so that a trial can be undone. */
 void catalog_before_change(const struct catalog *self, uint64_t *version, struct spec *spec);
+/* Likewise, it must change some lines of an object's bindings in this way. */
+void catalog_change_lines(const struct catalog *self, struct spec *spec, struct span removed,
+                          struct span added);
 /* Likewise, it must drop a stream in this way. The stream has no groups and no subjects. */
 void catalog_drop_in_ensure(struct catalog *self, struct catalog_stream *stream);
 
@@ -72,6 +75,12 @@ void catalog_stamp_return(const struct catalog *self, struct catalog_stream *str
 bool catalog_is_unchanged(const struct catalog *self, bool is_exchange, struct span namespace_,
                           struct span name, uint64_t since);
 #define CATALOG_HAS_CHANGED "unchanged_since: it was changed or deleted meanwhile"
+/* Change the bindings of the stream, or of the exchange if `stream` is NULL, and call on_change. */
+void catalog_change_bindings(const struct catalog *self, struct catalog_stream *stream,
+                             struct catalog_exchange *exchange,
+                             const Railgun__BindingChange *change);
+/* Are these bindings too long to travel with the other settings? */
+bool catalog_has_long_bindings(const struct catalog *self, const struct spec *spec);
 /* catalog_decide without the rules of queues.c. */
 void catalog_decide_by_version(const struct catalog *self, const struct ensure_request *request,
                                struct ensure_decision *ret_decision);

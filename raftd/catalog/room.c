@@ -6,14 +6,19 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
-static const uint64_t CLUSTER_LIMITS[CATALOG_RESOURCES] = {
-    [CATALOG_STREAMS] = CATALOG_STREAMS_MAX,
-    [CATALOG_GROUPS] = CATALOG_GROUPS_MAX,
-    [CATALOG_FILTER_BYTES] = 16 << 20,
-    [CATALOG_BINDING_BYTES] = 16 << 20,
-};
-
 /* --- limits --- */
+
+static uint64_t cluster_limit(const struct catalog *self, enum catalog_resource resource)
+{
+    const uint64_t limits[CATALOG_RESOURCES] = {
+        [CATALOG_STREAMS] = CATALOG_STREAMS_MAX,
+        [CATALOG_GROUPS] = CATALOG_GROUPS_MAX,
+        [CATALOG_FILTER_BYTES] = 16 << 20,
+        /* One stream may have them all, and its description must fit into a frame. */
+        [CATALOG_BINDING_BYTES] = self->mode.level >= CLUSTER_LEVEL_SEVEN ? 30 << 20 : 16 << 20,
+    };
+    return limits[resource];
+}
 
 static uint64_t counted(const struct catalog *self, const struct usage *usage,
                         enum catalog_resource resource)
@@ -36,7 +41,7 @@ bool catalog_fits_cluster(const struct catalog *self, enum catalog_resource reso
                           uint64_t added, uint64_t freed)
 {
     return counted(self, &self->index->cluster, resource) + added <=
-           CLUSTER_LIMITS[resource] + freed;
+           cluster_limit(self, resource) + freed;
 }
 
 bool catalog_fits_quota(const struct catalog *self, struct span namespace_,
@@ -129,7 +134,7 @@ void catalog_choose_for_trial(const struct catalog *trial, struct span namespace
     struct shortage shortage = {0};
     for (enum catalog_resource i = 0; i < CATALOG_RESOURCES; i++) {
         if (cluster->all[i] > before->all[i]) {
-            shortage.of_cluster[i] = excess(cluster, i, CLUSTER_LIMITS[i]);
+            shortage.of_cluster[i] = excess(cluster, i, cluster_limit(trial, i));
             shortage.of_namespace[i] =
                 of != NULL ? excess(&of->usage, i, quota_limit(quota, i)) : 0;
         }

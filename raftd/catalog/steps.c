@@ -7,6 +7,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/line_set.h"
 #include "common/base/mem.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
@@ -23,23 +24,49 @@ struct catalog_undo {
         struct spec *spec_at;
         uint64_t version;
         struct spec spec;
+        struct line_set_undo *lines; /* in place of the version and `spec` */
     } * changes;
     size_t count;
     size_t capacity;
     struct hash64 *dropped; /* streams by log group */
 };
 
+static struct before *undo_add(struct catalog_undo *undo, struct spec *spec)
+{
+    MEM_GROW(undo->changes, undo->count, undo->capacity, 16);
+    undo->changes[undo->count] = (struct before){.spec_at = spec};
+    return &undo->changes[undo->count++];
+}
+
 void catalog_before_change(const struct catalog *self, uint64_t *version, struct spec *spec)
 {
     struct catalog_undo *undo = self->undo;
     if (undo != NULL) {
-        MEM_GROW(undo->changes, undo->count, undo->capacity, 16);
-        struct before *before = &undo->changes[undo->count++];
-        *before = (struct before){.version = *version};
+        struct before *before = undo_add(undo, spec);
         before->version_at = version;
-        before->spec_at = spec;
-        spec_copy(&before->spec, spec);
+        before->version = *version;
+        before->spec = *spec; /* the original, because earlier `lines` may refer to its bindings */
+        spec_copy(spec, &before->spec);
     }
+}
+
+static void count_bindings(struct spec *spec)
+{
+    spec_set(spec, spec_bindings_field(spec->kind), line_set_size(spec->bindings));
+}
+
+void catalog_change_lines(const struct catalog *self, struct spec *spec, struct span removed,
+                          struct span added)
+{
+    if (spec->bindings == NULL) {
+        spec->bindings = line_set_new(span_of(""));
+    }
+    if (self->undo != NULL) {
+        undo_add(self->undo, spec)->lines = line_set_try(spec->bindings, removed, added);
+    } else {
+        line_set_change(spec->bindings, removed, added);
+    }
+    count_bindings(spec);
 }
 
 void catalog_drop_in_ensure(struct catalog *self, struct catalog_stream *stream)
@@ -58,16 +85,22 @@ void catalog_drop_in_ensure(struct catalog *self, struct catalog_stream *stream)
 static void undo_trial(struct catalog *trial, const struct catalog *self)
 {
     for (size_t i = trial->undo->count; i != 0; i--) {
-        const struct before *before = &trial->undo->changes[i - 1];
+        struct before *before = &trial->undo->changes[i - 1];
         enum spec_kind kind = before->spec_at->kind;
-        spec_release(before->spec_at);
-        *before->spec_at = before->spec;
-        *before->version_at = before->version;
+        bool is_creation = before->lines == NULL && before->version == 0;
+        if (before->lines != NULL) {
+            line_set_undo(&before->lines);
+            count_bindings(before->spec_at);
+        } else {
+            spec_release(before->spec_at);
+            *before->spec_at = before->spec;
+            *before->version_at = before->version;
+        }
         if (kind == SPEC_STREAM) {
             index_put_stream(trial, LIST_ENTRY(before->spec_at, struct catalog_stream, spec));
         } else if (kind == SPEC_GROUP) {
             index_put_group(trial, LIST_ENTRY(before->spec_at, struct catalog_group, spec));
-        } else if (before->version != 0) {
+        } else if (!is_creation) {
             index_put_exchange(trial, LIST_ENTRY(before->spec_at, struct catalog_exchange, spec));
         } else { /* its creation was its first change */
             catalog_drop_exchange(trial,

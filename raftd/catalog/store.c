@@ -12,8 +12,9 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "raftd/spec/queues.h"
 
-enum { STORE_CLEAR_BATCH = 1000, STORE_USERS_SLACK = 64 << 10 };
+enum { STORE_CLEAR_BATCH = 1000, STORE_USERS_SLACK = 64 << 10, STORE_CHANGE_BYTES = 1024 };
 
 enum catalog_store_table {
     STORE_STREAMS,   /* key -> CatalogStream */
@@ -47,6 +48,10 @@ struct catalog_store {
     uint64_t user_bytes;     /* of these rows */
     struct buf user_changes; /* uncommitted, as fields of CatalogChanges */
     bool users_are_replaced;
+    /* The objects whose long bindings have changed. The commit makes their rows. */
+    struct hash64 *rebound_streams; /* a copy of each log group, by that number */
+    struct hash *rebound_exchanges; /* a copy of each key, by that key */
+    uint64_t rebound_bytes;         /* of their bindings */
 };
 
 int catalog_store_open(const char *dir, uint64_t cache_bytes, bool *ret_rebuilt,
@@ -54,6 +59,8 @@ int catalog_store_open(const char *dir, uint64_t cache_bytes, bool *ret_rebuilt,
 {
     struct catalog_store *self = MEM_NEW(struct catalog_store);
     bool rebuilt = false;
+    self->rebound_streams = hash64_new();
+    self->rebound_exchanges = hash_new();
     int error = bdb_open(dir, cache_bytes, catalog_store_names, &rebuilt, &self->bdb);
     for (unsigned i = 0; error == 0 && i < STORE_TABLE_COUNT; i++) {
         self->tables[i] = bdb_table(self->bdb, catalog_store_names[i]);
@@ -78,6 +85,8 @@ void catalog_store_close(struct catalog_store **self)
     buf_release(&(*self)->packed);
     buf_release(&(*self)->key);
     buf_release(&(*self)->user_changes);
+    hash64_destroy_all(&(*self)->rebound_streams);
+    hash_destroy_all(&(*self)->rebound_exchanges);
     MEM_FREE(*self);
 }
 
@@ -308,6 +317,51 @@ static void catalog_store_put_roster(struct catalog_store *self, struct span cha
                       roster.version != 0 ? change : span_of(""));
 }
 
+static void catalog_store_put_exchange(struct catalog_store *self,
+                                       const struct catalog_exchange *exchange)
+{
+    buf_reset(&self->packed);
+    catalog_exchange_pack(exchange, &self->packed);
+    catalog_store_add(self, STORE_EXCHANGES, span_of(exchange->key), buf_span(&self->packed));
+}
+
+static void catalog_store_note_rebound(struct catalog_store *self,
+                                       const struct catalog_change *change)
+{
+    const struct catalog_stream *stream = change->stream;
+    if (stream != NULL && hash64_get(self->rebound_streams, stream->log_group) == NULL) {
+        uint64_t *log_group = mem_copy(&stream->log_group, sizeof(*log_group));
+        (void) hash64_put(self->rebound_streams, *log_group, log_group); /* the key is new */
+        self->rebound_bytes += spec_bindings_size(&stream->spec);
+    } else if (stream == NULL &&
+               hash_get(self->rebound_exchanges, span_of(change->exchange->key)) == NULL) {
+        char *key = mem_strdup(change->exchange->key);
+        (void) hash_put(self->rebound_exchanges, span_of(key), key); /* the key is new */
+        self->rebound_bytes += spec_bindings_size(&change->exchange->spec);
+    }
+}
+
+/* Add the rows of those rebound objects that still exist. */
+static void catalog_store_put_rebound(struct catalog_store *self, const struct catalog *catalog)
+{
+    HASH64_EACH (uint64_t, log_group, self->rebound_streams) {
+        const struct catalog_stream *stream = catalog_find_log_group(catalog, *log_group);
+        if (stream != NULL) {
+            catalog_store_put_stream(self, stream);
+        }
+        mem_free(hash64_remove(self->rebound_streams, *log_group));
+    }
+    HASH_EACH (char, key, self->rebound_exchanges) {
+        const struct catalog_exchange *exchange = catalog_find_exchange(catalog, span_of(key));
+        if (exchange != NULL) {
+            catalog_store_put_exchange(self, exchange);
+        }
+        mem_free(hash_remove(self->rebound_exchanges, span_of(key)));
+    }
+    self->logged_bytes += self->rebound_bytes;
+    self->rebound_bytes = 0;
+}
+
 static void catalog_store_write(struct catalog_store *self, const struct catalog_change *change)
 {
     switch (change->kind) {
@@ -331,9 +385,10 @@ static void catalog_store_write(struct catalog_store *self, const struct catalog
         catalog_store_remove_group(self, change->group, change->group->stream->deleted_us != 0);
         break;
     case CATALOG_EXCHANGE_PUT:
-        catalog_exchange_pack(change->exchange, &self->packed);
-        catalog_store_add(self, STORE_EXCHANGES, span_of(change->exchange->key),
-                          buf_span(&self->packed));
+        catalog_store_put_exchange(self, change->exchange);
+        break;
+    case CATALOG_BINDINGS_CHANGED:
+        catalog_store_note_rebound(self, change);
         break;
     case CATALOG_EXCHANGE_GONE:
         catalog_store_add(self, STORE_EXCHANGES, span_of(change->exchange->key), span_of(""));
@@ -406,6 +461,7 @@ int catalog_store_commit(struct catalog_store *self, const struct catalog *catal
     if (self->saved_revision == catalog_revision(catalog)) {
         return 0;
     }
+    catalog_store_put_rebound(self, catalog);
     self->error = bdb_begin(self->bdb, &self->txn);
     if (self->error == 0) {
         self->error = catalog_store_save_rows(self);
@@ -428,6 +484,11 @@ int catalog_store_commit(struct catalog_store *self, const struct catalog *catal
         self->saved_revision = catalog_revision(catalog);
     }
     return self->error;
+}
+
+bool catalog_store_defers(const struct catalog_store *self)
+{
+    return self->pending * STORE_CHANGE_BYTES + self->rows.size < self->rebound_bytes;
 }
 
 uint64_t catalog_store_pending(const struct catalog_store *self)

@@ -29,6 +29,9 @@ void catalog_store_put(struct catalog_store *self, const struct catalog_change *
 /* Commit all changes together with the catalogue's revision. Does nothing if the revision is
  * unchanged. After an error the store is unusable: close it. */
 int catalog_store_commit(struct catalog_store *self, const struct catalog *catalog);
+/* Should the commit wait? It writes long bindings whole, so it waits until there is a change for
+ * each KiB of them. Thus the cost of a change does not depend on their length. */
+bool catalog_store_defers(const struct catalog_store *self);
 /* Number of uncommitted changes. */
 uint64_t catalog_store_pending(const struct catalog_store *self);
 /* Would a checkpoint free much space? */

@@ -149,6 +149,18 @@ static void watch_put_groups(struct watch *self, const struct catalog_stream *st
     }
 }
 
+static void watch_put_bindings(struct watch *self, const struct catalog_change *change)
+{
+    struct catalog_bindings_view item = {.change = change->bindings};
+    if (change->stream != NULL) {
+        item.log_group = change->stream->log_group;
+    } else {
+        item.namespace_ = name_path_namespace(span_of(change->exchange->key));
+        item.exchange = span_of(change->exchange->name);
+    }
+    VIEW_WRITE(&self->gathering.content, catalog_changes, .bindings_view = &item);
+}
+
 void watch_put(struct watch *self, const struct catalog_change *change)
 {
     struct watch_change *to = &self->gathering;
@@ -183,6 +195,9 @@ void watch_put(struct watch *self, const struct catalog_change *change)
         catalog_exchange_pack_name(change->exchange, &self->item);
         pb_append_bytes(&to->content, CATALOG_CHANGES__EXCHANGES_DELETED, buf_span(&self->item));
         to->deletes = true;
+        break;
+    case CATALOG_BINDINGS_CHANGED:
+        watch_put_bindings(self, change);
         break;
     case CATALOG_ROSTER_CHANGED:
         pb_append_bytes(&to->content, CATALOG_CHANGES__ROSTERS, change->roster);
@@ -323,8 +338,8 @@ size_t watch_count(const struct watch *self)
 
 /* --- sending --- */
 
-/* Join the revisions after `position` into one event, as many as fit. A deletion is always sent
- * alone, so the order within an event does not matter. Returns the last revision in it. */
+/* Join the revisions after `position` into one event, as many as fit. The changes keep their
+ * order, and a deletion is always sent alone. Returns the last revision in it. */
 static uint64_t watch_join(struct watch *self, uint64_t position)
 {
     buf_reset(&self->scratch);

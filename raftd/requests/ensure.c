@@ -17,6 +17,7 @@
 #include "raftd/store/claim.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/no_effect.h"
+#include "raftd/spec/queues.h"
 
 static const uint64_t HANDLE_VERSION_MAX = UINT64_C(1) << 62;
 
@@ -157,6 +158,9 @@ static bool may_create(const struct raftd *self, const struct ensure_request *re
                        const struct ensure_decision *decision, uint32_t *replicas)
 {
     bool is_pending = has_pending(self, request);
+    if (request->binding_change != NULL) {
+        return false;
+    }
     if (request->kind != SPEC_STREAM) {
         return request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(decision));
     }
@@ -295,6 +299,12 @@ static int handle_ensure_check(struct raftd *self, const Railgun__Ensure *ensure
     if (start_lacks_at(ensure->group_spec)) {
         buf_append_text(problem, "start.at: missing; the other fields of start need it");
         return ERR_BAD_CONFIG;
+    }
+    if (request->binding_change != NULL) {
+        const char *reason = spec_binding_change_problem(request);
+        buf_append(problem, span_or_empty(reason));
+        return reason != NULL ? ERR_BAD_REQUEST
+                              : level_need_seven(raftd_catalog(self), "binding_change", problem);
     }
     int error = spec_check(&request->wanted, problem);
     if (error != 0) {

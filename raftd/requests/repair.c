@@ -8,6 +8,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/bindings.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"
@@ -73,7 +74,7 @@ static void put_change(void *ud, const struct lost_change *change)
 {
     struct telling *self = ud;
     LOCAL_BUF(text);
-    if (++self->count <= PAGE_MAX) {
+    if (change->text != NULL && ++self->count <= PAGE_MAX) {
         buf_append_text(&text, change->text);
         if (self->count == PAGE_MAX) {
             buf_append_text(&text, "; further changes are not shown");
@@ -202,6 +203,10 @@ static int choose(struct raftd *self, Railgun__CatalogReplicas *choice, struct c
     if (choice == NULL || choice->log_group == 0 ||
         choice->n_nodes + choice->n_adds + choice->n_members != 0) {
         return ERR_BAD_REQUEST;
+    }
+    Railgun__StreamSpec *spec = choice->stream != NULL ? choice->stream->spec : NULL;
+    if (spec != NULL && span_or_empty(spec->bindings).size > BINDINGS_REQUEST_MAX) {
+        MEM_FREE(spec->bindings); /* they are from the store, and amendments will bring them */
     }
     if (choice->repair == NULL && choice->n_groups == 0) {
         return take_settings(self, choice, call);

@@ -4,8 +4,10 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/line_set.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/wire/bindings.h"
 #include "raftd/spec/jobs.h"
 #include "raftd/spec/push.h"
 #include "raftd/spec/queues.h"
@@ -134,6 +136,7 @@ int ensure_read(const char *namespace_, const Railgun__Ensure *message,
     request.has_origin = message->origin.len != 0;
     request.has_condition = message->has_unchanged_since;
     request.unchanged_since = message->unchanged_since;
+    request.binding_change = message->binding_change;
     error = ensure_read_spec(message, &request, problem);
     if (error == 0) {
         *ret_request = request;
@@ -152,11 +155,14 @@ static const char ENSURE_CLASS_SHRINKS[] = "shrinks_data";
 static const char ENSURE_CLASS_IMMUTABLE[] = "immutable";
 static const char ENSURE_CLASS_LOCKED[] = "locked";
 
+/* Of long bindings, only the first lines are shown, because replies are stored. */
 static char *ensure_value(const struct spec *spec, unsigned field)
 {
     LOCAL_BUF(text);
     spec_format(spec, field, &text);
-    return mem_strdup(buf_text(&text));
+    struct span rest = buf_span(&text);
+    struct span shown = rest.size > BINDINGS_REQUEST_MAX ? bindings_take_lines(&rest) : rest;
+    return mem_text(shown.data, shown.size);
 }
 
 /* "replicas: 1" asks for nothing special: it was the only value before there were clusters. */
@@ -350,6 +356,27 @@ void ensure_decide(const struct ensure_request *request, const struct spec *curr
         decision->error = ERR_VERSION_CONFLICT; /* the same version with another specification */
     } else {
         decision->result = ENSURE_DIFFERS;
+    }
+}
+
+void ensure_decide_bindings(const struct ensure_request *request, const struct spec *current,
+                            uint64_t current_version, struct ensure_decision *ret_decision)
+{
+    struct span removed = span_or_empty(request->binding_change->removed);
+    struct span added = span_or_empty(request->binding_change->added);
+    /* Not the stored set, if that is short: its index would stay in memory. */
+    struct line_set *copy = spec_bindings_size(current) <= BINDINGS_SHORT_MAX
+                                ? line_set_new(line_set_text(current->bindings))
+                                : NULL;
+    bool changes = line_set_would_change(copy != NULL ? copy : current->bindings, removed, added);
+    line_set_destroy(&copy);
+    *ret_decision = (struct ensure_decision){.result = changes ? ENSURE_UPDATED : ENSURE_UNCHANGED,
+                                             .version = current_version};
+    if (changes) {
+        ret_decision->action = ENSURE_DO_UPDATE;
+        ret_decision->diffs[ret_decision->diff_count++] =
+            (struct ensure_diff){"bindings", "dynamic", mem_text(removed.data, removed.size),
+                                 mem_text(added.data, added.size)};
     }
 }
 

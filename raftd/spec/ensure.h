@@ -35,8 +35,9 @@ struct ensure_request {
     bool may_change_dedup;    /* to any mode; set in the same way */
     bool has_origin;          /* it is restored from the object store: quotas do not apply */
     bool has_condition;
-    uint64_t unchanged_since; /* with has_condition */
-    struct spec wanted;       /* owned */
+    uint64_t unchanged_since;                     /* with has_condition */
+    struct spec wanted;                           /* owned */
+    const Railgun__BindingChange *binding_change; /* borrows the message; NULL: there is none */
 };
 
 /* Read and check a message (namespace NULL: "default"). Returns 0 (then call
@@ -87,6 +88,9 @@ struct ensure_decision {
  * locked but are no reason to refuse. The caller releases the decision. */
 void ensure_decide(const struct ensure_request *request, const struct spec *current,
                    uint64_t current_version, uint64_t locked, struct ensure_decision *ret_decision);
+/* ensure_decide for a BindingChange of an object that exists. The decision has no `effective`. */
+void ensure_decide_bindings(const struct ensure_request *request, const struct spec *current,
+                            uint64_t current_version, struct ensure_decision *ret_decision);
 /* Make a decision that is only an error. */
 void ensure_decide_error(int error, const char *detail, struct ensure_decision *ret_decision);
 void ensure_decision_release(struct ensure_decision *self);

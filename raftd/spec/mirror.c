@@ -8,6 +8,7 @@
 #include "common/base/key_filter.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/wire/bindings.h"
 #include "common/wire/mirror.h"
 
 static const uint64_t ROLE = SPEC_BIT(SPEC_STREAM_COPY_OF) | SPEC_BIT(SPEC_STREAM_FROZEN);
@@ -109,6 +110,15 @@ static bool takes_copier(const struct spec *stream, const struct spec *wanted)
     return changed == 0 || (changed == ROLE && goes_back);
 }
 
+/* Returns the bit of `bindings` if the copier has left them out because no request can hold them.
+ * The copier sends BindingChanges instead. */
+static uint64_t kept_bindings(const struct spec *current, const struct spec *wanted)
+{
+    return of_stream(current, SPEC_STREAM_BINDINGS) > BINDINGS_REQUEST_MAX
+               ? SPEC_BIT(SPEC_STREAM_BINDINGS) & ~wanted->given
+               : 0;
+}
+
 /* Why another client cannot make this change; NULL: it can. */
 static const char *change_problem(const struct spec *stream, const struct spec *current,
                                   uint64_t changed)
@@ -137,6 +147,7 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
         spec_copy(&change.wanted, wanted);
         spec_fill(&change.wanted); /* the source leaves out what is 0 or empty */
         change.wanted.given &= ~(is_stream ? FORK | LOCAL : request->of_site);
+        change.wanted.given &= ~kept_bindings(current, wanted);
         decide_anyway(&change, current, version, ret_decision);
         spec_release(&change.wanted);
     } else if (is_stream && (wanted->given & ROLE) != 0 && (wanted->given & ~(ROLE | FORK)) == 0) {
@@ -155,6 +166,25 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
             ensure_decide_error(spec_is_frozen(stream) ? ERR_READ_ONLY : ERR_BAD_CONFIG, problem,
                                 ret_decision);
         }
+    }
+}
+
+void spec_mirror_decide_bindings(const struct ensure_request *request, const struct spec *current,
+                                 uint64_t version, struct ensure_decision *ret_decision)
+{
+    bool is_copier = spec_is_copied(&request->wanted);
+    if (is_copier && !takes_copier(current, &request->wanted)) {
+        ensure_decide_error(ERR_FENCED, "the stream is no copy of this mirror", ret_decision);
+        return;
+    }
+    ensure_decide_bindings(request, current, version, ret_decision);
+    const char *problem = spec_is_mirror(current) ? "bindings: not for a mirror"
+                          : is_copier             ? NULL
+                                                  : change_problem(current, current, 0);
+    if (problem != NULL && ret_decision->action != ENSURE_DO_NOTHING) {
+        ensure_decision_release(ret_decision);
+        ensure_decide_error(spec_is_frozen(current) ? ERR_READ_ONLY : ERR_BAD_CONFIG, problem,
+                            ret_decision);
     }
 }
 

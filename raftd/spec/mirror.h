@@ -20,6 +20,10 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
                         const struct spec *current, uint64_t version, uint64_t locked,
                         struct ensure_decision *ret_decision);
 
+/* ensure_decide_bindings with the rules for mirrors, copies and frozen streams. */
+void spec_mirror_decide_bindings(const struct ensure_request *request, const struct spec *current,
+                                 uint64_t version, struct ensure_decision *ret_decision);
+
 /* Raise `epochs_above` if a copy's or a frozen stream's settings change. So logd can tell which of
  * two configurations with the same version is newer. It becomes `least` or more. */
 void spec_mirror_count_switch(const struct spec *old, uint64_t least, struct spec *changed);

@@ -1,7 +1,8 @@
-/* spec_queues: see the header. Pure, because decisions are replayed. Must never read the lines of
- * `bindings`: frontd checks them. */
+/* spec_queues: see the header. Pure, because decisions are replayed. Must never parse the lines
+ * of `bindings`: frontd checks them. */
 #include "raftd/spec/queues.h"
 
+#include "common/wire/bindings.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
 
@@ -13,8 +14,24 @@ static const uint64_t ROUTES[] = {
 
 size_t spec_bindings_size(const struct spec *self)
 {
-    unsigned field = self->kind == SPEC_STREAM ? SPEC_STREAM_BINDINGS : SPEC_EXCHANGE_BINDINGS;
-    return self->kind != SPEC_GROUP ? self->numbers[field] : 0;
+    return self->kind != SPEC_GROUP ? self->numbers[spec_bindings_field(self->kind)] : 0;
+}
+
+const char *spec_binding_change_problem(const struct ensure_request *request)
+{
+    const Railgun__BindingChange *change = request->binding_change;
+    uint64_t allowed = request->kind == SPEC_STREAM ? SPEC_BIT(SPEC_STREAM_COPY_OF) : 0;
+    if (change == NULL) {
+        return NULL;
+    }
+    if (request->kind == SPEC_GROUP || (request->wanted.given & ~allowed) != 0 ||
+        (request->mode != ENSURE_MODE_UPDATE && request->mode != ENSURE_MODE_UPDATE_ONLY)) {
+        return "binding_change: only for an update of a stream or an exchange, without settings";
+    }
+    return span_or_empty(change->removed).size + span_or_empty(change->added).size >
+                   BINDINGS_REQUEST_MAX
+               ? "binding_change: at most 256 KiB of lines"
+               : NULL;
 }
 
 bool spec_is_queues_group(const struct spec *stream, struct span group)

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/key_filter.h"
+#include "common/base/line_set.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/push_secret.h"
@@ -43,6 +44,11 @@ static bool spec_type_is_text(enum spec_type type)
     return type == SPEC_TEXT || type == SPEC_NAME;
 }
 
+static bool spec_is_bindings(const struct spec *self, unsigned field)
+{
+    return self->kind != SPEC_GROUP && field == spec_bindings_field(self->kind);
+}
+
 void spec_init(struct spec *self, enum spec_kind kind)
 {
     memset(self, 0, sizeof(*self));
@@ -57,6 +63,7 @@ void spec_release(struct spec *self)
     for (unsigned i = 0; i < SPEC_LISTS_MAX; i++) {
         MEM_FREE(self->lists[i]);
     }
+    line_set_destroy(&self->bindings);
 }
 
 static uint64_t *spec_list_copy(const uint64_t *values, size_t count)
@@ -72,6 +79,7 @@ static uint64_t *spec_list_copy(const uint64_t *values, size_t count)
 void spec_copy(struct spec *to, const struct spec *from)
 {
     *to = *from;
+    to->bindings = from->bindings != NULL ? line_set_new(line_set_text(from->bindings)) : NULL;
     for (unsigned i = 0; i < SPEC_TEXTS_MAX; i++) {
         to->texts[i] = from->texts[i] != NULL ? mem_strdup(from->texts[i]) : NULL;
     }
@@ -97,6 +105,13 @@ void spec_set(struct spec *self, unsigned field, uint64_t value)
 
 void spec_set_text(struct spec *self, unsigned field, const char *text)
 {
+    if (spec_is_bindings(self, field)) {
+        struct line_set *old = self->bindings; /* `text` may point into it */
+        self->bindings = text != NULL && text[0] != '\0' ? line_set_new(span_of(text)) : NULL;
+        line_set_destroy(&old);
+        spec_set(self, field, line_set_size(self->bindings));
+        return;
+    }
     char **to = &self->texts[spec_row(self, field)->slot];
     char *copy = text != NULL && text[0] != '\0' ? mem_strdup(text) : NULL;
     mem_free(*to);
@@ -115,6 +130,9 @@ void spec_set_list(struct spec *self, unsigned field, const uint64_t *values, si
 
 const char *spec_text(const struct spec *self, unsigned field)
 {
+    if (spec_is_bindings(self, field)) {
+        return (const char *) line_set_text(self->bindings).data;
+    }
     const char *text = self->texts[spec_row(self, field)->slot];
     return text != NULL ? text : "";
 }

@@ -79,6 +79,7 @@ struct spec {
     uint64_t numbers[SPEC_FIELDS_MAX]; /* values by field; for a list or text: its length */
     char *texts[SPEC_TEXTS_MAX];       /* texts by slot; owned; NULL stands for "" */
     uint64_t *lists[SPEC_LISTS_MAX];   /* lists by slot; owned */
+    struct line_set *bindings;         /* that text, in place of its slot; owned; may be NULL */
 };
 
 void spec_init(struct spec *self, enum spec_kind kind);
@@ -130,6 +131,12 @@ struct spec_message {
     Railgun__MirrorSpec mirror;
 };
 void spec_to_message(const struct spec *self, struct spec_message *ret_message);
+
+/* The field `bindings` of a stream or an exchange. */
+static inline unsigned spec_bindings_field(enum spec_kind kind)
+{
+    return kind == SPEC_STREAM ? SPEC_STREAM_BINDINGS : SPEC_EXCHANGE_BINDINGS;
+}
 
 /* --- only for the files of spec --- */
 void spec_set(struct spec *self, unsigned field, uint64_t value);

@@ -63,7 +63,12 @@ static void check_bind(const struct amqp_method *method)
     INVARIANT(amqp_binding_check_match(binding.arguments, &problem) || problem.size != 0);
     amqp_binding_put(&lines, &binding);
     INVARIANT(pb_is_text(buf_span(&lines)));
-    INVARIANT(amqp_bindings_remove(&lines, &binding) && lines.size == 0);
+    LOCAL_BUF(room);
+    LOCAL_BUF(again);
+    struct amqp_binding back;
+    INVARIANT(amqp_binding_read(buf_span(&lines), &room, &back));
+    amqp_binding_put(&again, &back);
+    INVARIANT(span_equal(buf_span(&again), buf_span(&lines)));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

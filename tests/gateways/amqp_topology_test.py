@@ -193,15 +193,12 @@ def test_queues_may_have_the_names_of_the_servers_streams(node: Node) -> None:
             assert channel.basic_get(name, auto_ack=True)[2] == name.encode()
 
 
-def test_limits_of_0_messages_and_of_bindings_refuse(node: Node) -> None:
+def test_a_limit_of_0_messages_refuses(node: Node) -> None:
     with connect(node) as connection:
         channel = connection.channel()
         channel.queue_declare("shut", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
         channel.basic_publish("", "shut", "")
         assert waiting(channel, "shut") == 0
-        large = {"text": "a" * 100_000}
-        got = [answer(connection, "queue_bind", "shut", "amq.match", key, large) for key in "abca"]
-        assert "256 KiB" in got.pop(2) and got == ["ok"] * 3
 
 
 def test_a_consumer_has_queues_of_its_own_and_reaches_no_others(node: Node) -> None:

@@ -1,22 +1,14 @@
-/* bindings: binds and unbinds queues, native streams and exchanges. Owns nothing. It replaces all
- * bindings of a destination, so it must never do that to one that has changed since it was read. A
- * race may leave a surplus binding, but never a missing one. */
+/* bindings: binds and unbinds queues, native streams and exchanges. Owns nothing. Must never undo
+ * another client's bind: a race may leave a surplus binding, but never a missing one. */
 #include "frontd/amqp/core/objects.h"
 
 #include "common/gateways/amqp_binding.h"
-#include "common/wire/settings.h"
+#include "common/wire/bindings.h"
 
-enum { CHANGES_MAX = 256, CHANGES_BYTES = 256 << 10 }; /* of one request */
+enum { CHANGES_MAX = 256 }; /* of one request */
 
-static struct span lines_of(struct amqp_bound bound)
-{
-    return bound.stream != NULL     ? stream_spec_view(bound.stream->spec).bindings
-           : bound.exchange != NULL ? exchange_spec_view(bound.exchange->spec).bindings
-                                    : span_of("");
-}
-
-static void put_change(struct buf *ensure_all, const struct amqp_channel *channel,
-                       struct ensure_view ensure)
+static void put_if_unchanged(struct buf *ensure_all, const struct amqp_channel *channel,
+                             struct ensure_view ensure)
 {
     ensure.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
     ensure.has_unchanged_since = true;
@@ -24,21 +16,72 @@ static void put_change(struct buf *ensure_all, const struct amqp_channel *channe
     VIEW_WRITE(ensure_all, ensure_all, .ensures_view = &ensure);
 }
 
-static void put_lines(struct buf *ensure_all, const struct amqp_channel *channel,
-                      struct amqp_bound bound, struct span lines)
+static struct ensure_view ensure_of(struct amqp_bound bound)
 {
+    return (struct ensure_view){
+        .kind = bound.stream != NULL ? RAILGUN__KIND__KIND_STREAM : RAILGUN__KIND__KIND_EXCHANGE,
+        .name = bound.stream != NULL ? bound.stream->name : bound.exchange->name,
+        .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
+    };
+}
+
+static struct line_set *lines_of(struct amqp_bound bound)
+{
+    return bound.stream != NULL ? bound.stream->bindings : bound.exchange->bindings;
+}
+
+static bool needs_whole_text(const struct amqp_channel *channel)
+{
+    return !catalog_has_level(channel->client->amqp->frontd->catalog, CLUSTER_LEVEL_SEVEN);
+}
+
+/* Below level 7, a change replaces all bindings of the destination. */
+static void put_whole_text(struct buf *ensure_all, const struct amqp_channel *channel,
+                           struct amqp_bound bound, struct binding_change_view change)
+{
+    LOCAL_BUF(spec);
+    struct ensure_view ensure = ensure_of(bound);
+    struct line_set *lines = line_set_new(line_set_text(lines_of(bound)));
+    line_set_change(lines, change.removed, change.added);
     if (bound.stream != NULL) {
-        put_change(ensure_all, channel,
-                   (struct ensure_view){.kind = RAILGUN__KIND__KIND_STREAM,
-                                        .name = bound.stream->name,
-                                        WITH_MESSAGE(stream, stream_spec, WITH(bindings, lines))});
-    } else if (bound.exchange != NULL) {
-        put_change(
-            ensure_all, channel,
-            (struct ensure_view){.kind = RAILGUN__KIND__KIND_EXCHANGE,
-                                 .name = bound.exchange->name,
-                                 WITH_MESSAGE(exchange, exchange_spec, WITH(bindings, lines))});
+        ensure.stream = VIEW_WRITE(&spec, stream_spec, WITH(bindings, line_set_text(lines)));
+    } else {
+        ensure.exchange = VIEW_WRITE(&spec, exchange_spec, WITH(bindings, line_set_text(lines)));
     }
+    put_if_unchanged(ensure_all, channel, ensure);
+    line_set_destroy(&lines);
+}
+
+/* Append the Ensure of a bind or an unbind. Other clients may change the destination meanwhile, but
+ * it must not be a new one of the same name. */
+static void put_change(struct buf *ensure_all, const struct amqp_channel *channel,
+                       struct amqp_bound bound, struct binding_change_view change)
+{
+    if (needs_whole_text(channel)) {
+        put_whole_text(ensure_all, channel, bound, change);
+        return;
+    }
+    struct ensure_view ensure = ensure_of(bound);
+    change.has_created_us = true;
+    change.created_us =
+        bound.stream != NULL ? bound.stream->created_us : bound.exchange->created_us;
+    ensure.binding_change_view = &change;
+    VIEW_WRITE(ensure_all, ensure_all, .ensures_view = &ensure);
+}
+
+/* Append an Ensure that removes lines from a deleted exchange. The destination must be unchanged,
+ * because another client may declare the exchange again, and make the same binding. */
+static void put_removal(struct buf *ensure_all, const struct amqp_channel *channel,
+                        struct amqp_bound bound, struct span lines)
+{
+    const struct binding_change_view change = {.removed = lines};
+    if (needs_whole_text(channel)) {
+        put_whole_text(ensure_all, channel, bound, change);
+        return;
+    }
+    struct ensure_view ensure = ensure_of(bound);
+    ensure.binding_change_view = &change;
+    put_if_unchanged(ensure_all, channel, ensure);
 }
 
 /* This change makes a concurrent deletion of the auto-delete exchange fail. */
@@ -49,10 +92,10 @@ static void put_count(struct buf *ensure_all, const struct amqp_channel *channel
     struct amqp_declared counted = source->declared;
     counted.binds++;
     amqp_exchange_put_spec(&spec, &counted);
-    put_change(ensure_all, channel,
-               (struct ensure_view){.kind = RAILGUN__KIND__KIND_EXCHANGE,
-                                    .name = source->stored.exchange->name,
-                                    .exchange = buf_span(&spec)});
+    put_if_unchanged(ensure_all, channel,
+                     (struct ensure_view){.kind = RAILGUN__KIND__KIND_EXCHANGE,
+                                          .name = source->stored.exchange->name,
+                                          .exchange = buf_span(&spec)});
 }
 
 bool amqp_unbind_all(struct amqp_channel *channel, struct span exchange)
@@ -60,13 +103,14 @@ bool amqp_unbind_all(struct amqp_channel *channel, struct span exchange)
     LOCAL_BUF(ensures);
     LOCAL_BUF(lines);
     struct amqp_bound bound[CHANGES_MAX];
-    size_t count = amqp_routes_bound(channel->client->amqp->routing.routes,
-                                     channel->client->gateway.session->namespace_, exchange, bound,
-                                     CHANGES_MAX);
-    for (size_t i = 0; i < count && ensures.size < CHANGES_BYTES; i++) {
-        buf_set(&lines, lines_of(bound[i]));
-        (void) amqp_bindings_remove_source(&lines, exchange); /* it has one */
-        put_lines(&ensures, channel, bound[i], buf_span(&lines));
+    struct amqp_routes *routes = channel->client->amqp->routing.routes;
+    size_t count = amqp_routes_bound(routes, channel->client->gateway.session->namespace_, exchange,
+                                     bound, CHANGES_MAX);
+    for (size_t i = 0; i < count && ensures.size < BINDINGS_REQUEST_MAX; i++) {
+        buf_reset(&lines);
+        amqp_routes_put_lines_from(routes, bound[i], exchange, BINDINGS_REQUEST_MAX, &lines);
+        struct span rest = buf_span(&lines);
+        put_removal(&ensures, channel, bound[i], bindings_take_lines(&rest));
     }
     if (count != 0) {
         amqp_ask_ensures(channel, buf_span(&ensures), amqp_begin_again);
@@ -106,13 +150,15 @@ static void remove_binding(struct amqp_channel *channel, const struct amqp_objec
     LOCAL_BUF(lines);
     LOCAL_BUF(ensures);
     const struct amqp_binding binding = binding_of(&channel->method);
-    buf_set(&lines, lines_of(destination->stored));
-    if (!amqp_bindings_remove(&lines, &binding)) {
+    amqp_routes_put_lines(channel->client->amqp->routing.routes, destination->stored, &binding,
+                          &lines);
+    if (lines.size == 0) {
         done(channel);
     } else if (destination->stored.stream != NULL && amqp_is_locked(channel->client, destination)) {
         amqp_refuse_locked(channel, destination->stored.stream);
     } else {
-        put_lines(&ensures, channel, destination->stored, buf_span(&lines));
+        put_change(&ensures, channel, destination->stored,
+                   (struct binding_change_view){.removed = buf_span(&lines)});
         amqp_ask_ensures(channel, buf_span(&ensures),
                          source->declared.is_auto_delete ? amqp_begin_again : changed);
     }
@@ -126,14 +172,17 @@ static void add_line(struct amqp_channel *channel, const struct amqp_object *sou
     LOCAL_BUF(ensures);
     const struct amqp_binding binding = binding_of(&channel->method);
     amqp_binding_put(&line, &binding);
-    buf_set(&lines, lines_of(destination->stored));
-    if (!amqp_bindings_add(&lines, buf_span(&line))) {
+    amqp_routes_put_lines(channel->client->amqp->routing.routes, destination->stored, &binding,
+                          &lines);
+    if (lines.size != 0) {
         done(channel);
-    } else if (lines.size > SPEC_STREAM_BINDINGS_LIMIT) {
+    } else if (needs_whole_text(channel) &&
+               line_set_size(lines_of(destination->stored)) + line.size >= BINDINGS_REQUEST_MAX) {
         amqp_fail_about(channel, AMQP_PRECONDITION_FAILED, "more than 256 KiB of bindings for ",
-                        &destination->declared, AMQP_UNSUPPORTED);
+                        &destination->declared, " " NEEDS_UPGRADE);
     } else {
-        put_lines(&ensures, channel, destination->stored, buf_span(&lines));
+        put_change(&ensures, channel, destination->stored,
+                   (struct binding_change_view){.added = buf_span(&line)});
         if (source->declared.is_auto_delete) {
             put_count(&ensures, channel, source);
         }

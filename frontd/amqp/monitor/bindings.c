@@ -5,6 +5,7 @@
 #include "common/gateways/amqp_binding.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
+#include "common/wire/bindings.h"
 
 #include "frontd/session/auth.h"
 
@@ -17,7 +18,7 @@ enum { OF_STREAMS, OF_EXCHANGES, OF_NOTHING };
 struct destination {
     struct span native;
     struct span gateway;
-    struct span lines;
+    struct line_set *lines;
     bool is_exchange;
     bool is_queue;
     bool is_seen;
@@ -27,7 +28,8 @@ static struct destination of_stream(const struct manage_call *call,
                                     const struct catalog_stream *stream)
 {
     struct stream_spec_view spec = stream_spec_view(stream->spec);
-    return (struct destination){stream->name, spec.gateway, spec.bindings, .is_queue = spec.queue,
+    return (struct destination){stream->name, spec.gateway, stream->bindings,
+                                .is_queue = spec.queue,
                                 .is_seen = auth_sees(manage_session(call), stream->name)};
 }
 
@@ -35,18 +37,19 @@ static struct destination of_exchange(const struct manage_call *call,
                                       const struct catalog_exchange *exchange)
 {
     struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
-    return (struct destination){exchange->name, spec.gateway, spec.bindings, .is_exchange = true,
+    return (struct destination){exchange->name, spec.gateway, exchange->bindings,
+                                .is_exchange = true,
                                 .is_seen = auth_sees_exchange(manage_session(call), exchange)};
 }
 
 void bindings_put_stream(struct buf *spec, const struct catalog_stream *stream)
 {
-    buf_append(spec, stream->spec);
+    (void) bindings_put_spec(spec, stream->spec, line_set_text(stream->bindings));
 }
 
 void bindings_put_exchange(struct buf *spec, const struct catalog_exchange *exchange)
 {
-    buf_append(spec, exchange->spec);
+    (void) bindings_put_spec(spec, exchange->spec, line_set_text(exchange->bindings));
 }
 
 /* `data` is NULL if the path names no destination. */
@@ -127,7 +130,7 @@ static void begin_destination(struct manage_call *call, struct destination desti
     LOCAL_BUF(room);
     struct manage_cursor *cursor = &call->cursor;
     buf_set(&cursor->after, destination.native);
-    if (!destination.is_seen || (destination.lines.size == 0 && !destination.is_queue)) {
+    if (!destination.is_seen || (line_set_size(destination.lines) == 0 && !destination.is_queue)) {
         return;
     }
     struct amqp_declared declared =
@@ -135,7 +138,7 @@ static void begin_destination(struct manage_call *call, struct destination desti
     if (call->is_export && declared.owner.size != 0) {
         return;
     }
-    buf_set(&cursor->lines, destination.lines);
+    buf_set(&cursor->lines, line_set_text(destination.lines));
     cursor->at = 0;
     json_decref(cursor->item);
     cursor->item = json_pack("{so so ss}", "vhost", value_of_text(buf_span(&call->vhost)),
@@ -248,11 +251,24 @@ void binding_post(struct manage_call *call)
     inner_run(call, &method, 201);
 }
 
+/* Return the lines among which the path's binding may be. If PROPERTIES is the key of a binding
+ * without arguments, that is only its line, so that the others need not be searched. */
+static struct span candidates_of(const struct manage_call *call, struct line_set *lines,
+                                 struct buf *room)
+{
+    amqp_binding_put(room, &(struct amqp_binding){.source = exchanges_param(call, "SOURCE"),
+                                                  .key = manage_param(call, "PROPERTIES")});
+    return lines != NULL && line_set_would_change(lines, buf_span(room), span_of(""))
+               ? buf_span(room)
+               : line_set_text(lines);
+}
+
 void binding_delete(struct manage_call *call)
 {
     LOCAL_BUF(room);
+    LOCAL_BUF(line);
     struct destination destination = of_path(call);
-    struct span rest = destination.is_seen ? destination.lines : span_of("");
+    struct span rest = candidates_of(call, destination.is_seen ? destination.lines : NULL, &line);
     for (struct amqp_binding binding; amqp_binding_next(&rest, &room, &binding);) {
         if (fits_path(call, &binding)) {
             const struct amqp_method method = method_of(call, false, &binding);

@@ -144,6 +144,7 @@ static void try_next(struct manage_call *call)
     list_move_back(&self->tried, &request->link);
     bool is_alone = list_is_empty(&self->requests) && self->tried.next == &request->link;
     if (request->type == BODY(ENSURE_ALL) && !is_alone &&
+        import_can_be_tried(buf_span(&request->body)) &&
         vhosts_enter(call, buf_span(&request->namespace_))) {
         buf_set(&body, buf_span(&request->body));
         manage_ask(call, request->type, VIEW_WRITE(&body, ensure_all, .dry_run = true));

@@ -3,6 +3,7 @@
 #include "frontd/amqp/routing/graph.h"
 
 #include "common/base/name.h"
+#include "common/base/str.h"
 #include "common/gateways/amqp_binding.h"
 #include "common/gateways/amqp_hash.h"
 #include "common/gateways/amqp_names.h"
@@ -78,15 +79,72 @@ static void hub_settle(struct amqp_graph *self, struct amqp_hub *hub)
 
 /* --- links --- */
 
+static struct span identity_put(struct buf *out, const struct amqp_end *destination,
+                                const struct amqp_binding *binding)
+{
+    uintptr_t address = (uintptr_t) destination;
+    buf_append(out, span_make(&address, sizeof(address)));
+    amqp_binding_put(out, binding);
+    return buf_span(out);
+}
+
+struct amqp_link *amqp_graph_link(const struct amqp_graph *self, const struct amqp_end *destination,
+                                  const struct amqp_binding *binding)
+{
+    LOCAL_BUF(identity);
+    return hash_get(self->links, identity_put(&identity, destination, binding));
+}
+
+/* Find the link with this line among `link` and its next equal ones. Returns NULL if there is
+ * none. */
+static struct amqp_link *link_with_line(struct amqp_link *link, struct span line)
+{
+    while (link != NULL && !span_equal(link->line, line)) {
+        link = link->next_equal;
+    }
+    return link;
+}
+
+/* Copy the bytes to *room, and advance that pointer. */
+static struct span room_take(uint8_t **room, struct span bytes)
+{
+    span_copy(*room, bytes);
+    *room += bytes.size;
+    return span_make(*room - bytes.size, bytes.size);
+}
+
+static struct amqp_link *link_new(struct span identity, struct span line,
+                                  const struct amqp_binding *binding)
+{
+    bool is_usual = span_equal(span_after(identity, sizeof(uintptr_t)), line);
+    struct amqp_link *link = mem_new(sizeof(*link) + identity.size + binding->arguments.size +
+                                     (is_usual ? 0 : line.size));
+    uint8_t *room = (uint8_t *) (link + 1);
+    link->identity = room_take(&room, identity);
+    link->line = is_usual ? span_after(link->identity, sizeof(uintptr_t)) : room_take(&room, line);
+    link->arguments = room_take(&room, binding->arguments);
+    link->weight = amqp_hash_weight(binding->key);
+    return link;
+}
+
 static void links_add(struct amqp_graph *self, struct amqp_end *destination, struct span namespace_,
                       struct span lines)
 {
     LOCAL_BUF(room);
-    for (struct amqp_binding binding; amqp_binding_next(&lines, &room, &binding);) {
-        struct amqp_link *link = mem_new(sizeof(*link) + binding.arguments.size);
-        span_copy(link + 1, binding.arguments);
-        link->arguments = span_make(link + 1, binding.arguments.size);
-        link->weight = amqp_hash_weight(binding.key);
+    LOCAL_BUF(identity);
+    for (struct amqp_binding binding; lines.size != 0; buf_reset(&identity)) {
+        struct span line = str_take(&lines, '\n');
+        if (!amqp_binding_read(line, &room, &binding)) {
+            continue;
+        }
+        struct amqp_link *equal =
+            hash_get(self->links, identity_put(&identity, destination, &binding));
+        if (link_with_line(equal, line) != NULL) {
+            continue;
+        }
+        struct amqp_link *link = link_new(buf_span(&identity), line, &binding);
+        link->next_equal = hash_remove(self->links, link->identity);
+        (void) hash_put(self->links, link->identity, link); /* the key was just removed */
         link->source = hub_ensure(self, namespace_, binding.source);
         link->destination = destination;
         list_push_back(&link->source->links, &link->of_source);
@@ -96,33 +154,69 @@ static void links_add(struct amqp_graph *self, struct amqp_end *destination, str
     }
 }
 
+static void link_remove(struct amqp_graph *self, struct amqp_link *link)
+{
+    struct amqp_link *first = hash_remove(self->links, link->identity);
+    struct amqp_link **place = &first;
+    while (*place != link) {
+        place = &(*place)->next_equal;
+    }
+    *place = link->next_equal;
+    if (first != NULL) {
+        (void) hash_put(self->links, first->identity, first); /* the key was just removed */
+    }
+    list_remove(&link->of_source);
+    list_remove(&link->of_destination);
+    amqp_keys_remove(link->source->keys, &link->key);
+    hub_settle(self, link->source);
+    mem_free(link);
+}
+
 static void links_remove(struct amqp_graph *self, struct amqp_end *destination)
 {
     LIST_EACH (struct amqp_link, link, &destination->links, of_destination) {
-        list_remove(&link->of_source);
-        amqp_keys_remove(link->source->keys, &link->key);
-        hub_settle(self, link->source);
-        mem_free(link);
+        link_remove(self, link);
     }
-    list_init(&destination->links);
+}
+
+static void links_remove_lines(struct amqp_graph *self, const struct amqp_end *destination,
+                               struct span lines)
+{
+    LOCAL_BUF(room);
+    for (struct amqp_binding binding; lines.size != 0;) {
+        struct span line = str_take(&lines, '\n');
+        struct amqp_link *link =
+            amqp_binding_read(line, &room, &binding)
+                ? link_with_line(amqp_graph_link(self, destination, &binding), line)
+                : NULL;
+        if (link != NULL) {
+            link_remove(self, link);
+        }
+    }
 }
 
 /* --- following the catalogue --- */
 
-static struct amqp_end *end_new(const struct catalog_stream *stream,
-                                const struct stream_spec_view *spec)
+static struct amqp_target target_of(const struct catalog_stream *stream)
 {
     LOCAL_BUF(room);
     struct amqp_declared queue;
-    struct amqp_end *end = MEM_NEW(struct amqp_end);
-    bool is_queue = spec->queue && amqp_queue_read(stream->name, stream->spec, &room, &queue);
-    end->target = (struct amqp_target){
+    bool is_queue = stream_spec_view(stream->spec).queue &&
+                    amqp_queue_read(stream->name, stream->spec, &room, &queue);
+    return (struct amqp_target){
         .stream = stream,
         .priority_max = is_queue ? amqp_queue_priority_max(&queue) : UINT8_MAX,
         .is_queue = is_queue,
     };
-    list_init(&end->links);
-    return end;
+}
+
+static void on_settings(void *ud, const struct catalog_stream *stream)
+{
+    const struct amqp_graph *self = ud;
+    struct amqp_end *end = hash64_get(self->streams, stream->log_group);
+    if (end != NULL) {
+        end->target = target_of(stream);
+    }
 }
 
 static void on_stream(void *ud, const struct catalog_stream *stream, bool has_come)
@@ -138,9 +232,11 @@ static void on_stream(void *ud, const struct catalog_stream *stream, bool has_co
     }
     bool is_servers = amqp_name_is_servers(stream->name) || spec.timers_of.size != 0;
     if (has_come && (is_relay || !is_servers)) {
-        end = end_new(stream, &spec);
+        end = MEM_NEW(struct amqp_end);
+        end->target = target_of(stream);
+        list_init(&end->links);
         (void) hash64_put(table, stream->log_group, end); /* the key is new */
-        links_add(self, end, stream->namespace_, is_relay ? span_of("") : spec.bindings);
+        links_add(self, end, stream->namespace_, line_set_text(is_relay ? NULL : stream->bindings));
     }
 }
 
@@ -161,12 +257,40 @@ static void on_exchange(void *ud, const struct catalog_exchange *stored, bool ha
     if (has_come) {
         hub->stored = stored;
         hub_describe(hub, &exchange);
-        links_add(self, &hub->end, stored->namespace_, exchange_spec_view(stored->spec).bindings);
+        links_add(self, &hub->end, stored->namespace_, line_set_text(stored->bindings));
     } else {
         links_remove(self, &hub->end); /* first, because it may be bound to itself */
         hub_describe_unstored(hub);
     }
     hub_settle(self, hub);
+}
+
+struct amqp_end *amqp_graph_end(struct amqp_graph *self, struct amqp_bound bound)
+{
+    LOCAL_BUF(room);
+    struct amqp_declared exchange;
+    if (bound.stream != NULL) {
+        return hash64_get(self->streams, bound.stream->log_group);
+    }
+    if (bound.exchange == NULL ||
+        !amqp_exchange_read(bound.exchange->name, bound.exchange->spec, &room, &exchange)) {
+        return NULL;
+    }
+    struct amqp_hub *hub = amqp_graph_hub(self, bound.exchange->namespace_, exchange.name);
+    return hub != NULL && hub->stored == bound.exchange ? &hub->end : NULL;
+}
+
+static void on_bindings(void *ud, const struct catalog_stream *stream,
+                        const struct catalog_exchange *exchange,
+                        const struct binding_change_view *change)
+{
+    struct amqp_graph *self = ud;
+    struct amqp_end *end = amqp_graph_end(self, (struct amqp_bound){stream, exchange});
+    if (end != NULL) {
+        links_remove_lines(self, end, change->removed);
+        links_add(self, end, stream != NULL ? stream->namespace_ : exchange->namespace_,
+                  change->added);
+    }
 }
 
 static void take_all(struct amqp_graph *self, bool have_come)
@@ -194,9 +318,11 @@ struct amqp_graph *amqp_graph_new(struct catalog *catalog, struct owner *owner)
     self->relays = owner_hash64(owner, NULL);
     self->hubs = owner_hash(owner, NULL);
     self->unused = owner_hash(owner, NULL);
+    self->links = owner_hash(owner, NULL);
     owner_buf(owner, &self->path);
     owner_on_end(owner, graph_end, self);
     take_all(self, true);
-    catalog_observe(catalog, (struct catalog_observer){on_stream, on_exchange, self});
+    catalog_observe(
+        catalog, (struct catalog_observer){on_stream, on_exchange, on_settings, on_bindings, self});
     return self;
 }

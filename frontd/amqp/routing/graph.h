@@ -1,5 +1,5 @@
 /* graph: the catalogue's exchanges, streams and bindings, linked for routing. It follows each
- * change, at the cost of the changed object's bindings. Only routes.c uses it. */
+ * change, at the cost of the bindings that the change carries. Only routes.c uses it. */
 #ifndef FRONTD_AMQP_ROUTING_GRAPH_H
 #define FRONTD_AMQP_ROUTING_GRAPH_H
 
@@ -13,6 +13,7 @@ struct amqp_end {
     struct amqp_target target; /* its stream is NULL in a hub */
     struct list links;         /* those that lead here */
     uint64_t search;           /* the last one that has reached it */
+    uint64_t weighing;         /* the last choice by weights that has seen it */
 };
 
 /* An exchange that is stored, or that a binding names. */
@@ -20,9 +21,9 @@ struct amqp_hub {
     struct amqp_end end;
     const struct catalog_exchange *stored; /* or NULL */
     struct span name;                      /* the client's */
-    struct list links;                     /* those that begin here; a destination's are adjacent */
-    struct amqp_keys *keys;                /* of the same */
-    struct amqp_hub *next_due;             /* in a search */
+    struct list links;         /* those that begin here; a destination's in their order */
+    struct amqp_keys *keys;    /* of the same */
+    struct amqp_hub *next_due; /* in a search */
     struct buf path;
     struct buf alternate;
     struct buf arguments; /* a table */
@@ -40,6 +41,9 @@ struct amqp_link {
     struct amqp_end *destination;
     struct list of_source;
     struct list of_destination;
+    struct amqp_link *next_equal; /* the same binding, in another spelling */
+    struct span identity;         /* the destination's address, then the binding's usual line */
+    struct span line;             /* as it is stored */
     struct span arguments;
     double weight; /* its key, as an x-consistent-hash exchange reads it */
 };
@@ -50,11 +54,17 @@ struct amqp_graph {
     struct hash64 *relays;  /* the same, only for the relays' streams */
     struct hash *hubs;      /* by path */
     struct hash *unused;    /* some of them: see amqp_routes_walk_unused */
+    struct hash *links;     /* by identity: the first of the equal ones */
     struct buf path;        /* only for graph.c */
 };
 
 struct amqp_graph *amqp_graph_new(struct catalog *catalog, struct owner *owner);
 /* Returns NULL if there is none, also for an implied exchange without bindings. */
 struct amqp_hub *amqp_graph_hub(struct amqp_graph *self, struct span namespace_, struct span name);
+/* Returns NULL for a stream or an exchange that AMQP cannot use. */
+struct amqp_end *amqp_graph_end(struct amqp_graph *self, struct amqp_bound bound);
+/* Returns the first of the links that stand for this binding, or NULL. */
+struct amqp_link *amqp_graph_link(const struct amqp_graph *self, const struct amqp_end *destination,
+                                  const struct amqp_binding *binding);
 
 #endif

@@ -17,6 +17,7 @@
 struct amqp_routes {
     struct amqp_graph *graph;
     uint64_t search_count;
+    uint64_t weighing_count;
     struct buf targets;  /* struct amqp_target */
     struct buf delayers; /* struct span */
     struct buf keys;     /* struct span: the message's key, CC and BCC */
@@ -91,6 +92,39 @@ size_t amqp_routes_bound(struct amqp_routes *self, struct span namespace_, struc
         }
     }
     return count;
+}
+
+static void put_line(struct buf *out, const struct amqp_link *link)
+{
+    buf_append(out, link->line);
+    buf_append_byte(out, '\n');
+}
+
+void amqp_routes_put_lines(struct amqp_routes *self, struct amqp_bound bound,
+                           const struct amqp_binding *binding, struct buf *out)
+{
+    for (const struct amqp_link *link =
+             amqp_graph_link(self->graph, amqp_graph_end(self->graph, bound), binding);
+         link != NULL; link = link->next_equal) {
+        put_line(out, link);
+    }
+}
+
+void amqp_routes_put_lines_from(struct amqp_routes *self, struct amqp_bound bound,
+                                struct span exchange, size_t bytes_max, struct buf *out)
+{
+    const struct amqp_end *end = amqp_graph_end(self->graph, bound);
+    if (end == NULL) {
+        return;
+    }
+    LIST_EACH (const struct amqp_link, link, &end->links, of_destination) {
+        if (out->size >= bytes_max) {
+            break;
+        }
+        if (span_equal(link->source->name, exchange)) {
+            put_line(out, link);
+        }
+    }
 }
 
 const struct catalog_exchange *amqp_routes_walk_unused(struct amqp_routes *self, size_t *cursor)
@@ -174,13 +208,13 @@ static void follow_hash(struct amqp_routes *self, const struct amqp_hub *hub,
                         const struct amqp_message *message)
 {
     uint64_t hash = amqp_hash_message(buf_span(&hub->arguments), message);
-    const struct amqp_end *previous = NULL;
+    uint64_t weighing = ++self->weighing_count;
     struct amqp_end *best = NULL;
     double best_score = 0;
     LIST_EACH (const struct amqp_link, link, &hub->links, of_source) {
         struct amqp_end *end = link->destination;
         const struct amqp_hub *next = hub_of(end);
-        if (end == previous || link->weight <= 0 || (next != NULL && !next->exists)) {
+        if (end->weighing == weighing || link->weight <= 0 || (next != NULL && !next->exists)) {
             continue;
         }
         struct span name = next != NULL ? next->stored->name : end->target.stream->name;
@@ -189,7 +223,7 @@ static void follow_hash(struct amqp_routes *self, const struct amqp_hub *hub,
             best = end;
             best_score = score;
         }
-        previous = end;
+        end->weighing = weighing;
     }
     if (best != NULL) {
         arrive(self, best);

@@ -2,6 +2,7 @@
 #ifndef FRONTD_AMQP_ROUTING_ROUTES_H
 #define FRONTD_AMQP_ROUTING_ROUTES_H
 
+#include "common/gateways/amqp_binding.h"
 #include "common/gateways/amqp_message.h"
 
 #include "frontd/base/frontd.h"
@@ -45,6 +46,13 @@ struct amqp_bound {
 /* Find up to `max` destinations of the bindings from an exchange. Returns their number. */
 size_t amqp_routes_bound(struct amqp_routes *self, struct span namespace_, struct span exchange,
                          struct amqp_bound *ret_bound, size_t max);
+/* Append the stored lines of a destination that stand for this binding, each with a newline. There
+ * may be several, because people write lines, too. */
+void amqp_routes_put_lines(struct amqp_routes *self, struct amqp_bound bound,
+                           const struct amqp_binding *binding, struct buf *out);
+/* The same for the bindings from an exchange. It stops when `out` has `bytes_max` or more. */
+void amqp_routes_put_lines_from(struct amqp_routes *self, struct amqp_bound bound,
+                                struct span exchange, size_t bytes_max, struct buf *out);
 
 /* These two are for WALK_EACH, and cover all namespaces. */
 /* The auto-delete exchanges that have lost their last binding. Routing treats them as gone. Delete

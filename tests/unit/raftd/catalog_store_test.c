@@ -8,6 +8,8 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/store/bdb.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/catalog/store.h"
@@ -48,6 +50,53 @@ static uint64_t loaded_digest(const char *dir, uint64_t *ret_revision)
     *ret_revision = catalog_revision(catalog);
     uint64_t digest = catalog_digest(catalog);
     return digest;
+}
+
+static void add_line(struct catalog *catalog, int size, unsigned number)
+{
+    LOCAL_BUF(line);
+    LOCAL_BUF(command);
+    const struct uuid id = {{1}};
+    buf_printf(&line, "x %0*u", size, number);
+    for (int is_stream = 0; is_stream < 2; is_stream++) {
+        const struct ensure_view ensure = {
+            .kind = is_stream ? RAILGUN__KIND__KIND_STREAM : RAILGUN__KIND__KIND_EXCHANGE,
+            .name = span_of("s"),
+            WITH_MESSAGE(binding_change, binding_change, .added = buf_span(&line))};
+        VIEW_WRITE(&command, catalog_command, .fresh_id = uuid_span(&id),
+                   WITH_MESSAGE(ensure, catalog_ensure, .ensure_view = &ensure));
+        ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    }
+}
+
+TEST(long_bindings_are_written_once_for_many_changes)
+{
+    LOCAL_BUF(command);
+    const char *dir = folder_db();
+    struct catalog_store *store = open_ok(dir);
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = catalog_new(on_change, &store);
+    command_bootstrap(&command, 1);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    command_level(&command, CLUSTER_LEVEL_SEVEN);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    command_ensure_stream(&command, "s", 1, "", 1);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    command_ensure_exchange(&command, "default", "s", 1, 0);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    add_line(catalog, 100 << 10, 0);
+    unsigned commits = 0;
+    for (unsigned i = 1; i <= 250; i++) {
+        if (!catalog_store_defers(store)) {
+            ck_assert_int_eq(catalog_store_commit(store, catalog), 0);
+            commits++;
+        }
+        add_line(catalog, 1, i);
+    }
+    ck_assert_uint_eq(commits, 3);
+    ck_assert_int_eq(catalog_store_commit(store, catalog), 0);
+    catalog_store_close(&store);
+    uint64_t revision = 0;
+    ck_assert_uint_eq(loaded_digest(dir, &revision), catalog_digest(catalog));
 }
 
 TEST(a_new_store_loads_as_nothing)

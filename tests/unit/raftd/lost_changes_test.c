@@ -130,6 +130,59 @@ TEST(a_lost_erasure_begins_again)
     ck_assert_uint_eq(amend(own, saved), 0);
 }
 
+/* Add or remove lines of 1,000 bytes, in the stream s and in the exchange x. */
+static void change_lines(struct catalog *catalog, unsigned first, unsigned end, bool adds)
+{
+    LOCAL_BUF(lines);
+    LOCAL_BUF(command);
+    const struct uuid id = {{1}};
+    for (unsigned i = first; i < end; i++) {
+        buf_printf(&lines, "x %0998u\n", i);
+    }
+    struct binding_change_view change = {0};
+    *(adds ? &change.added : &change.removed) = buf_span(&lines);
+    for (int is_stream = 0; is_stream < 2; is_stream++) {
+        const struct ensure_view ensure = {.kind = is_stream ? RAILGUN__KIND__KIND_STREAM
+                                                             : RAILGUN__KIND__KIND_EXCHANGE,
+                                           .name = span_of(is_stream ? "s" : "x"),
+                                           .binding_change_view = &change};
+        VIEW_WRITE(&command, catalog_command, .fresh_id = uuid_span(&id),
+                   WITH_MESSAGE(ensure, catalog_ensure, .ensure_view = &ensure));
+        ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    }
+}
+
+static void check_size(void *ud, const struct lost_change *change)
+{
+    (void) ud;
+    ck_assert_uint_lt(change->command.size, 300 << 10);
+}
+
+TEST(lost_bindings_of_any_length_come_in_small_commands)
+{
+    static const unsigned counts[] = {0, 2, 600};
+    for (unsigned round = 0; round < 9; round++) {
+        LOCAL_BUF(command);
+        struct catalog *later CLOSED_BY(catalog_destroy) = catalog_bootstrapped();
+        command_level(&command, CLUSTER_LEVEL_SEVEN);
+        ck_assert_int_eq(apply_and_reset(later, &command), 0);
+        command_ensure_stream(&command, "s", 1, "", 1);
+        ck_assert_int_eq(apply_and_reset(later, &command), 0);
+        command_ensure_exchange(&command, "default", "x", 1, 0);
+        ck_assert_int_eq(apply_and_reset(later, &command), 0);
+        change_lines(later, 0, counts[round / 3], true);
+        struct catalog *own CLOSED_BY(catalog_destroy) = set_back(later);
+        change_lines(later, 0, 600, false);
+        change_lines(later, 300, 300 + counts[round % 3], true);
+        struct catalog *saved CLOSED_BY(catalog_destroy) = read_copy(own, later);
+        lost_changes_visit(&(struct lost_changes){own, saved, check_size, NULL});
+        (void) amend(own, saved); /* there are none in the first round */
+        ck_assert_uint_eq(amend(own, saved), 0);
+        ck_assert_uint_eq(
+            spec_differences(&find_stream(own, "s")->spec, &find_stream(later, "s")->spec), 0);
+    }
+}
+
 static void set_settings(struct catalog *catalog, struct cluster_settings_view settings)
 {
     LOCAL_BUF(command);

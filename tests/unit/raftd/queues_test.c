@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/wire/bindings.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -20,6 +21,8 @@
 #define EXCHANGE(...) WITH_MESSAGE(exchange, exchange_spec, __VA_ARGS__)
 #define BIND(lines, since)                                                                         \
     OF(STREAM, "q", STREAM(WITH(bindings, span_of(lines))), .unchanged_since = (since))
+#define CHANGE(...) WITH_MESSAGE(binding_change, binding_change, __VA_ARGS__)
+#define ADD(lines)  OF(STREAM, "q", CHANGE(.added = span_of(lines)))
 
 static void put_command(struct buf *out, const struct ensure_view *ensure)
 {
@@ -191,6 +194,86 @@ TEST(a_binding_that_cannot_be_stored_is_an_error)
         ck_assert_int_eq(put(catalog, OF(EXCHANGE, STR_FORMAT(8, "x%d", i),
                                          EXCHANGE(.bindings = buf_span(&lines)))),
                          i < 64 ? 0 : ERR_QUOTA);
+    }
+}
+
+/* --- changes of single lines --- */
+
+static void raise_level(struct catalog *catalog)
+{
+    LOCAL_BUF(command);
+    command_level(&command, CLUSTER_LEVEL_SEVEN);
+    ck_assert_int_eq(apply(catalog, &command), 0);
+}
+
+static struct catalog *with_queue_at_seven(void)
+{
+    struct catalog *catalog = with_queue();
+    raise_level(catalog);
+    return catalog;
+}
+
+TEST(lines_change_in_bindings_that_were_stored_whole_at_level_6)
+{
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = with_queue();
+    ck_assert_int_eq(put(catalog, BIND("x  a\n\nx b\nx c\n", NOW)), 0);
+    raise_level(catalog);
+    ck_assert_int_eq(put(catalog, ADD("x b")), 0);
+    ck_assert_str_eq(bindings(catalog), "x  a\n\nx b\nx c\n");
+    uint64_t old = NOW;
+    ck_assert_int_eq(
+        put(catalog, OF(STREAM, "q", CHANGE(.removed = span_of("x b"), .added = span_of("x d")))),
+        0);
+    ck_assert_int_eq(put(catalog, BIND("late", old)), ERR_VERSION_CONFLICT);
+    ck_assert_str_eq(bindings(catalog), "x  a\nx c\nx d");
+    ck_assert_uint_eq(find_stream(catalog, "q")->version, 1);
+}
+
+TEST(refused_steps_leave_the_lines_in_their_order)
+{
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = with_queue_at_seven();
+    const struct ensure_view *moves =
+        OF(STREAM, "q", CHANGE(.removed = span_of("x a"), .added = span_of("x c\nx a")));
+    ck_assert_int_eq(put(catalog, BIND("x a\nx b\n", NOW)), 0);
+    put_both(catalog, moves, OF(EXCHANGE, "x", .unchanged_since = 1));
+    ck_assert_str_eq(bindings(catalog), "x a\nx b\n");
+    put_both(catalog, moves, OF(STREAM, "q", .version = 2, STREAM(.description = span_of("d"))));
+    ck_assert_str_eq(bindings(catalog), "x b\nx c\nx a");
+    put_both(catalog, BIND("y", NOW), moves);
+    ck_assert_str_eq(bindings(catalog), "y\nx c\nx a");
+    put_both(catalog, OF(EXCHANGE, "new", .version = 1),
+             OF(EXCHANGE, "new", CHANGE(.added = span_of("x"))));
+    ck_assert_str_eq(
+        spec_text(&find_exchange(catalog, "default", "new")->spec, SPEC_EXCHANGE_BINDINGS), "x");
+}
+
+TEST(a_line_that_cannot_be_stored_is_an_error)
+{
+    LOCAL_BUF(command);
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = with_queue_at_seven();
+    ck_assert_int_eq(put(catalog, OF(STREAM, "q", CHANGE(.added = span_of("x"), .created_us = 9))),
+                     ERR_VERSION_CONFLICT);
+    ck_assert_int_eq(put(catalog, OF(STREAM, "s", CHANGE(.added = span_of("x")))), ERR_NOT_FOUND);
+    ck_assert_int_eq(put(catalog, OF(STREAM, "q", STREAM(.copy_of = span_of("m")),
+                                     CHANGE(.added = span_of("x")))),
+                     ERR_FENCED);
+    for (int unlocks = 0; unlocks < 2; unlocks++) {
+        command_lock(&command, "q", NULL, "bindings", unlocks);
+        ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+        ck_assert_int_eq(put(catalog, ADD("x")), unlocks ? 0 : ERR_BAD_CONFIG);
+    }
+    ck_assert_int_eq(
+        put(catalog, OF(STREAM, "q", STREAM(.frozen = RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES))),
+        0);
+    ck_assert_int_eq(put(catalog, ADD("x")), 0);
+    ck_assert_int_eq(put(catalog, ADD("y")), ERR_READ_ONLY);
+    ck_assert_int_eq(put(catalog, OF(STREAM, "c", STREAM(.copy_of = span_of("m")))), 0);
+    ck_assert_int_eq(put(catalog, OF(STREAM, "c", CHANGE(.added = span_of("x")))), ERR_BAD_CONFIG);
+    for (int i = 0; i <= 120; i++) {
+        LOCAL_BUF(line);
+        buf_printf(&line, "%*d", BINDINGS_REQUEST_MAX - 1, i);
+        ck_assert_int_eq(put(catalog, OF(EXCHANGE, "x", CHANGE(.added = buf_span(&line)))),
+                         i < 120 ? 0 : ERR_QUOTA);
     }
 }
 

@@ -97,7 +97,9 @@ TEST(any_binding_is_one_line_of_text_and_is_read_back)
         ASSERT_SAME(back.key, binding.key);
         ck_assert_msg(amqp_values_equal(amqp_table_find(back.arguments, back.source), value), "%s",
                       buf_text(&line));
-        ck_assert(amqp_bindings_remove(&line, &binding) && line.size == 0);
+        LOCAL_BUF(again);
+        amqp_binding_put(&again, &back);
+        ASSERT_SAME(buf_span(&again), buf_span(&line));
     }
 }
 
@@ -107,8 +109,9 @@ TEST(bindings_that_people_have_typed_are_compared_by_meaning_and_stay_as_typed)
     buf_append_text(&lines, " \"docs\"\t\"\"  pages=short:1 kind=\"pdf\"\r\n\norders  a.#\n");
     ck_assert(!amqp_bindings_add(&lines, span_of("docs kind=pdf pages=1\norders a.#")));
     ck_assert(amqp_bindings_add(&lines, span_of("docs kind=pdf pages=\"1\"\nnews\nnews \"\"")));
-    ck_assert(amqp_bindings_remove_source(&lines, span_of("docs")));
-    ck_assert_str_eq(buf_text(&lines), "orders  a.#\nnews");
+    ck_assert_str_eq(buf_text(&lines),
+                     " \"docs\"\t\"\"  pages=short:1 kind=\"pdf\"\r\n\norders  a.#\n"
+                     "docs kind=pdf pages=\"1\"\nnews");
 }
 
 TEST(a_bad_binding_is_named_by_line_and_cause)

@@ -233,6 +233,33 @@ TEST_WITH(vhost, an_auto_delete_exchange_is_gone_with_its_last_binding)
     ck_assert_ptr_nonnull(amqp_routes_walk_unused(vhost->routes, &(size_t){0}));
 }
 
+static void change_queue(struct vhost *self, unsigned number, const char *removed,
+                         const char *added)
+{
+    apply(self, (struct catalog_changes_view){
+                    WITH_MESSAGE(bindings, catalog_bindings, .log_group = number,
+                                 WITH_MESSAGE(change, binding_change, .removed = span_of(removed),
+                                              .added = span_of(added)))});
+}
+
+TEST_WITH(vhost, a_binding_lasts_until_each_of_its_spellings_is_removed)
+{
+    LOCAL_BUF(lines);
+    const struct amqp_binding binding = {span_of("amq.direct"), span_of("a"), span_of("")};
+    put_queue(vhost, 1, "amq.direct a\n\"amq.direct\"  a\namq.direct a\namq.direct b");
+    const struct amqp_bound queue = {
+        .stream = amqp_routes_stream(vhost->routes, span_of("shop"), span_of("1"))};
+    amqp_routes_put_lines(vhost->routes, queue, &binding, &lines);
+    ck_assert_str_eq(buf_text(&lines), "\"amq.direct\"  a\namq.direct a\n");
+    change_queue(vhost, 1, "amq.direct a", "amq.direct c\namq.direct b");
+    ck_assert_uint_eq(find(vhost, "amq.direct", "a", span_of("")).target_count, 1);
+    change_queue(vhost, 1, "\"amq.direct\"  a\namq.direct b", "");
+    for (const char *key = "a\0b\0c\0"; *key != '\0'; key += 2) {
+        ck_assert_uint_eq(find(vhost, "amq.direct", key, span_of("")).target_count, *key == 'c');
+    }
+    ck_assert_str_eq((const char *) line_set_text(queue.stream->bindings).data, "amq.direct c");
+}
+
 TEST_WITH(vhost, only_a_positive_delay_stops_a_message_at_a_delaying_exchange)
 {
     put_exchange(vhost, "later",
@@ -269,6 +296,7 @@ TEST_WITH(vhost, a_hash_spreads_keys_by_the_first_valid_weight_of_each_queue)
     put_queue(vhost, 2, "hash word\nhash 20");
     put_queue(vhost, 3, "hash 30");
     put_queue(vhost, 4, "hash 0");
+    change_queue(vhost, 1, "", "hash 600");
     for (unsigned key = 0; key < HASHED_KEYS; key++) {
         counts[hashed_to(vhost, key)]++;
     }
