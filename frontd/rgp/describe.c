@@ -319,14 +319,15 @@ int handle_describe(struct session *self, const struct frame_view *view,
     struct span name = span_of_field(describe->name);
     Railgun__Kind kind = describe->kind;
     bool is_cluster = kind == RAILGUN__KIND__KIND_CLUSTER;
+    /* A gateway that asks for connections itself shows its client only some of them. */
+    bool is_own = session_is_marked(self, view->corr, SESSION_CORR_OWN);
     bool needs_operator = describe->ship || describe->check != 0 || is_cluster ||
                           kind == RAILGUN__KIND__KIND_NODE ||
-                          kind == RAILGUN__KIND__KIND_CONNECTIONS;
+                          (kind == RAILGUN__KIND__KIND_CONNECTIONS && !is_own);
     if (needs_operator && auth_require_verb(self, view, ACCESS_OPERATE) != 0) {
         return FRAME_ANSWERED;
     }
     if (kind == RAILGUN__KIND__KIND_STREAM || kind == RAILGUN__KIND__KIND_GROUP) {
-        bool is_own = session_is_marked(self, view->corr, SESSION_CORR_OWN);
         if (!is_own && auth_require_look(self, view, name) != 0) {
             return FRAME_ANSWERED;
         }

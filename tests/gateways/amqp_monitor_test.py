@@ -242,7 +242,9 @@ def test_a_user_has_just_the_permissions_that_it_was_given(node: Node) -> None:
     channel.basic_consume("app-jobs", print, consumer_tag="worker")
     root("PUT users/app@corp", 204, password="secret")  # it ends no connection
     with channel_of(node, "one"):
-        [connection] = root("connections/username/app@corp")
+        [connection] = app("connections")
+        assert names(root("connections/username/app@corp")) == [connection["name"]]
+        assert app("connections/username/guest") == []
         assert len(root("vhosts/one/connections")) == 2
     assert (connection["user"], connection["vhost"]) == ("app@corp", "one")
     for consumers in app("consumers"), app("queues/one/app-jobs")["consumer_details"]:

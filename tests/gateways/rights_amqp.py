@@ -189,7 +189,7 @@ routes(role("operate"), "PUT", "vhosts/{VHOST} policies/{VHOST}/{NAME} permissio
 routes(role("operate"), "POST", "definitions definitions/{VHOST}")
 routes(role("operate"), "DELETE", "policies/{VHOST}/{NAME} connections/{NAME}")
 routes(role("operate"), "DELETE", "vhosts/{VHOST}", "a wrong body")
-routes(role("operate"), "GET",
+routes(anybody, "GET",
        "connections connections/{NAME} connections/username/{USER} vhosts/{VHOST}/connections")
 routes(role("root"), "GET", """users users/{USER} users/{USER}/permissions permissions
     permissions/{VHOST}/{USER} vhosts/{VHOST}/permissions""")
