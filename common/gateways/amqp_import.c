@@ -349,6 +349,9 @@ static int put_queue(struct import_vhost *self, struct thing *thing,
     ensure.allow_data_loss = is_stored; /* a queue's limits only refuse new messages */
     batch_add(self, is_stored, ensure);
     amqp_queue_put_group(&of_group, queue);
+    if (group_version == 0) {
+        amqp_queue_put_new_group(&of_group, queue);
+    }
     batch_add(self, is_stored,
               (struct ensure_view){.kind = RAILGUN__KIND__KIND_GROUP,
                                    .name = ensure.name,

@@ -201,6 +201,19 @@ def test_one_login_has_its_own_rights_in_each_of_its_vhosts(node: Node) -> None:
                               "--rule", f"deny pub {target}")
 
 
+def test_an_imported_quorum_queue_has_priorities_also_after_a_new_policy(node: Node) -> None:
+    queues = [{"name": "jobs", "durable": True, "arguments": {"x-queue-type": "quorum"}}]
+    policies = [{"name": "short", "pattern": "", "definition": {"max-length": 9}}]
+    assert actions(node, in_vhost("urgent", queues=queues))["jobs"] == "created"
+    assert actions(node, in_vhost("urgent", queues=queues, policies=policies))["jobs"] == "updated"
+    with pika.BlockingConnection(pika.URLParameters(node.amqp_url(vhost="urgent"))) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for priority in 0, 5, 6, 7:
+            channel.basic_publish("", "jobs", "", pika.BasicProperties(priority=priority))
+        assert [channel.basic_get("jobs")[1].priority for _ in range(4)] == [5, 6, 0, 7]
+
+
 def test_a_vhosts_default_type_holds_for_queues_that_can_have_it(node: Node) -> None:
     def default(kind: str) -> Json:
         return {"vhosts": [{"name": "typed", "metadata": {"default_queue_type": kind}}]}
