@@ -187,6 +187,17 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
 
 /* --- users --- */
 
+/* Is the user known by this name only through a certificate or an issuer? */
+static bool has_only_foreign_login(const struct users *users, const Railgun__User *user,
+                                   struct span login)
+{
+    const Railgun__UserBinding *binding;
+    return !span_is(login, user->name) &&
+           users_find_identity(users, "password", login, &binding) != user &&
+           (users_find_identity(users, "cert", login, &binding) == user ||
+            users_find_identity(users, "oidc", login, &binding) == user);
+}
+
 /* It is the name that Kafka's tools would give to a user with this login. */
 const char *amqp_user_put_name(const struct users *users, const char *login, struct buf *out)
 {
@@ -195,7 +206,13 @@ const char *amqp_user_put_name(const struct users *users, const char *login, str
     Railgun__UserBinding binding = {MESSAGE(user_binding), .name = borrowed(buf_text(&name))};
     const Railgun__Access naming = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__SET_SCRAM),
                                     .binding = &binding};
-    return principal_find_user(users, &naming, out);
+    const char *problem = principal_find_user(users, &naming, out);
+    const Railgun__User *user = users_find(users, buf_span(out));
+    if (user != NULL && has_only_foreign_login(users, user, span_of(login))) {
+        buf_reset(out);
+        return "another user has this name in a certificate or at an issuer";
+    }
+    return problem;
 }
 
 const char *amqp_user_take_password(const json_t *item, struct password_room *room,

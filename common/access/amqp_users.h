@@ -13,8 +13,8 @@ int import_plan_users(struct definitions *file, int (*fetch)(void *ud, struct us
 
 /* --- one user. Lists of rules have a NUL after each rule. --- */
 
-/* Append the name of the user that has, or would get, this name of RabbitMQ. These two return NULL,
- * or a reason for people. */
+/* Fill the empty `out` with the name of the user that has, or would get, this name of RabbitMQ.
+ * These two return NULL, or a reason for people. */
 const char *amqp_user_put_name(const struct users *users, const char *login, struct buf *out);
 /* Give request->bindings[0] the item's password, and set request->n_bindings to 0 or 1. */
 const char *amqp_user_take_password(const json_t *item, struct password_room *room,

@@ -108,6 +108,9 @@ static const char *field_problem(struct span name, json_t *value)
         return json_is_integer(value) ? NULL : "a whole number, without quotes";
     }
     struct span text = span_or_empty(json_string_value(value));
+    if (text.size != json_string_length(value) && !span_is(name, "payload")) {
+        return "a text without \\u0000";
+    }
     if (span_is(name, "destination_type")) {
         return span_is(text, "queue") || span_is(text, "exchange") ? NULL : "queue or exchange";
     }

@@ -226,7 +226,8 @@ def test_not_even_an_operator_writes_to_the_relay(node: Node) -> None:
             assert not link.may("ensure", change)
         writer = token_of(node, f"w{name}", "--role=write")
         assert http(node, writer, f"streams/{name}/records", "x").status == 403
-        assert "Delivery failed" in kcat_fails(node, "-P", "-t", name, stdin="x")
+        refusal = kcat_fails(node, "-P", "-t", name, stdin="x")
+        assert "Delivery failed" in refusal or "Failed to produce" in refusal, refusal
         assert amqp.refusal("queue_bind", name, "amq.fanout")[0] in (403, 404)
         amqp.refusal("basic_publish", "", name, "x")
     config = {"name": "_amqp~relay", "subjects": ["relayed"]}

@@ -3,14 +3,16 @@
 import base64
 import json
 import signal
+import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 from itertools import repeat
 from typing import Any
 from urllib.parse import quote
 
+import kafka_acls_test as acls
 import pika  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, wait_for
 from nats_test import token_of
@@ -264,6 +266,51 @@ def test_a_user_has_just_the_permissions_that_it_was_given(node: Node) -> None:
     app("whoami", 401)
 
 
+def test_a_change_of_a_user_reaches_only_that_user_and_holds(node: Node) -> None:
+    root = root_of(node, "keeper")
+    operator = Caller(node, "any:" + token_of(node, "ops", "--role=operator"))
+    node.adminctl("user", "bind", "ops", "cert:email:alice@example.com")
+    root("PUT users/email:alice@example.com", 400, password="secret")
+    root("DELETE users/email:alice@example.com", 404)
+    assert "u0000" in root("PUT users/bob", 400, password="a\0b")["reason"]
+    for tags, status in ("monitoring", 200), ("management", 401):
+        root("PUT users/ops", 204, tags=tags)
+        operator("nodes", status)
+    root("DELETE users/ops", 204)
+    kafka = acls.root_of(node, "default")
+    assert acls.create(kafka, acls.acl("fay", acls.ALL, "*")) == [0]
+    nothing = {"configure": "", "write": "", "read": ""}
+    assert "ACLs" in root("PUT permissions/%2F/fay", 400, nothing)["reason"]
+    assert "ACLs" in root("DELETE permissions/%2F/fay", 400)["reason"]
+    root("DELETE users/fay", 204)
+
+
+def test_a_caller_that_has_gone_takes_no_message(node: Node) -> None:
+    api = Caller(node)
+    api("PUT vhosts/gone", 201)
+    api("PUT queues/gone/jobs", 201)
+    api.publish("gone/amq.default", "jobs")
+    login = {"Authorization": "Basic " + base64.b64encode(GUEST.encode()).decode()}
+    http = HTTPConnection(node.address("amqp_monitor"), timeout=PATIENCE)
+    with closing(http), node.hang("logd"):
+        http.request("POST", "/api/queues/gone/jobs/get", '{"ackmode": "ack_requeue_false"}', login)
+        http.sock.shutdown(socket.SHUT_WR)
+        with suppress(ConnectionResetError):
+            assert http.sock.recv(1) == b""
+    wait_for(lambda: api.take("gone/jobs"))
+
+
+def test_a_binding_is_deleted_by_its_own_properties_key(node: Node) -> None:
+    api, pair = Caller(node), "bindings/keys/e/amq.direct/q/jobs"
+    api("PUT vhosts/keys", 201)
+    api("PUT queues/keys/jobs", 201)
+    for key in "~", "%23", "", "#":
+        api(f"POST {pair}", 201, routing_key=key)
+    for properties in "~", "%23":
+        api(f"DELETE {pair}/{quote(properties)}", 204)
+    assert sorted(each["routing_key"] for each in api(pair)) == ["%23", "~"]
+
+
 def test_definitions_go_out_and_come_back(node: Node) -> None:
     def of_vhost(definitions: Any) -> Any:
         sections = "permissions", "policies", "queues", "exchanges", "bindings"
@@ -287,6 +334,7 @@ def test_definitions_go_out_and_come_back(node: Node) -> None:
     Caller(node)("POST definitions", 401, whole)
     root("POST definitions", 400, {**whole, "parameters": [{"name": "a", "component": "shovel"}]})
     root("vhosts/site", 404)
+    assert "1500000 values" in root("POST definitions", 400, queues=[{}] * 800000)["reason"]
     root("POST definitions", 204, whole)
     assert Caller(node, "web:web").publish("site/in", "a") == {"routed": True}
     with channel_of(node, "site") as channel:
@@ -372,4 +420,4 @@ def test_an_unknown_count_is_an_error(node: Node) -> None:
 
 
 if __name__ == "__main__":
-    main(globals(), "--amqp-port", "0")
+    main(globals(), "--amqp-port", "0", "--kafka-port", "0")

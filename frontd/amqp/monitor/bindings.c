@@ -91,7 +91,14 @@ static void put_properties(struct buf *out, const struct amqp_binding *binding)
     }
 }
 
-/* Scripts also give the bare routing key as PROPERTIES. */
+/* Scripts also give the bare routing key as PROPERTIES. With % or ~, that text could be the
+ * `properties_key` of another binding. */
+static bool may_be_bare_key(struct span properties)
+{
+    return span_find(properties, '%') == properties.size &&
+           span_find(properties, '~') == properties.size;
+}
+
 static bool fits_path(const struct manage_call *call, const struct amqp_binding *binding)
 {
     LOCAL_BUF(own);
@@ -100,8 +107,8 @@ static bool fits_path(const struct manage_call *call, const struct amqp_binding 
     if (source.data != NULL && !span_equal(source, binding->source)) {
         return false;
     }
-    if (properties.data == NULL ||
-        (binding->arguments.size == 0 && span_equal(properties, binding->key))) {
+    if (properties.data == NULL || (binding->arguments.size == 0 && may_be_bare_key(properties) &&
+                                    span_equal(properties, binding->key))) {
         return true;
     }
     put_properties(&own, binding);
@@ -258,7 +265,8 @@ static struct span candidates_of(const struct manage_call *call, struct line_set
 {
     amqp_binding_put(room, &(struct amqp_binding){.source = exchanges_param(call, "SOURCE"),
                                                   .key = manage_param(call, "PROPERTIES")});
-    return lines != NULL && line_set_would_change(lines, buf_span(room), span_of(""))
+    return lines != NULL && may_be_bare_key(manage_param(call, "PROPERTIES")) &&
+                   line_set_would_change(lines, buf_span(room), span_of(""))
                ? buf_span(room)
                : line_set_text(lines);
 }

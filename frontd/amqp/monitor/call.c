@@ -18,7 +18,8 @@
 #include "frontd/session/audit.h"
 
 /* A body is parsed in one step, at about 50 MB a second. Each value then takes about 100 bytes. */
-enum { BODY_BYTES_MAX = 4 << 20, BODY_VALUES_MAX = 100000, LARGE_BODY_BYTES_MAX = 20 << 20 };
+enum { BODY_BYTES_MAX = 4 << 20, BODY_VALUES_MAX = 100000 };
+enum { LARGE_BODY_BYTES_MAX = 20 << 20, LARGE_BODY_VALUES_MAX = 1500000 };
 
 /* --- responses --- */
 
@@ -211,8 +212,10 @@ static void on_body(struct web_call *web, struct span body)
     struct manage_call *call = web->ud;
     json_error_t fault = {0};
     body = text_trim(text_skip_bom(body));
-    if ((call->route->flags & MANAGE_LARGE_BODY) == 0 && count_values(body) > BODY_VALUES_MAX) {
-        manage_refuse(call, 400, "the body has more than 100,000 values");
+    bool is_large = (call->route->flags & MANAGE_LARGE_BODY) != 0;
+    size_t values_max = is_large ? (size_t) LARGE_BODY_VALUES_MAX : (size_t) BODY_VALUES_MAX;
+    if (count_values(body) > values_max) {
+        manage_refuse(call, 400, "the body has more than %zu values", values_max);
         return;
     }
     call->body = body.size == 0 || span_is(body, "null")
@@ -337,6 +340,7 @@ void manage_begin(struct web_call *web, const struct manage_route *route)
     gateway_call_begin(&call->frames, web_gateway_of(web), on_frame);
     wheel_timer_init(&call->timer, step, call);
     list_init(&call->waiter.link);
+    web->ends_with_client = (route->flags & MANAGE_TAKES) != 0;
     buf_append_text(&call->vhost, vhost != NULL ? vhost : "/");
     web_pause_body(web, strcmp(route->method, "GET") != 0); /* until the login */
     if ((route->flags & MANAGE_PUBLIC) != 0) {

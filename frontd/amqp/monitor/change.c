@@ -11,6 +11,7 @@
 #include "common/gateways/amqp_import.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_policy.h"
+#include "common/run/log.h"
 #include "common/run/stint.h"
 
 #include "frontd/session/auth.h"
@@ -59,6 +60,13 @@ void change_add(struct manage_call *call, uint32_t type, struct span body)
 static void on_request(void *ud, const char *vhost, struct span request)
 {
     change_add(ud, vhost != NULL ? BODY(ENSURE_ALL) : BODY(ACCESS), request);
+}
+
+static void on_remark(void *ud, const char *text)
+{
+    (void) ud;
+    log_warn("imported definitions are incomplete", "detail=\"%s\"",
+             STR_ESCAPE(600, span_of(text)));
 }
 
 static void on_refusal(void *ud, struct part part, const char *reason)
@@ -169,7 +177,8 @@ static void plan_more(struct manage_call *call)
 
 static void begin_attempt(struct manage_call *call)
 {
-    static const struct definitions_events events = {.add = on_request, .refuse = on_refusal};
+    static const struct definitions_events events = {
+        .add = on_request, .refuse = on_refusal, .remark = on_remark};
     struct change *self = call->change;
     drop_attempt(self);
     self->attempts++;

@@ -120,6 +120,17 @@ static void put_handshake(struct manage_call *call)
 
 /* --- input --- */
 
+/* The connection has failed. Messages that may have been acknowledged must reach the caller. */
+static void fail(struct manage_call *call, unsigned status, const char *reason)
+{
+    const struct inner *self = call->inner;
+    if (self->status != 0 && call->messages.last_tag != 0 && status == 503) {
+        manage_respond_text(call, self->status, buf_span(&self->json));
+    } else {
+        manage_refuse(call, status, "%s", reason);
+    }
+}
+
 static void take_exception(struct manage_call *call, const struct amqp_method *method)
 {
     const char *text = STR_FORMAT(AMQP_SHORT_MAX + 1, "%.*s", (int) method->text.size,
@@ -129,7 +140,7 @@ static void take_exception(struct manage_call *call, const struct amqp_method *m
                       : method->code == AMQP_NOT_FOUND                                        ? 404
                       : method->code == AMQP_CONNECTION_FORCED                                ? 503
                                                                                               : 400;
-    manage_refuse(call, status, "%s", dash != NULL ? dash + strlen(" - ") : text);
+    fail(call, status, dash != NULL ? dash + strlen(" - ") : text);
 }
 
 static void take_method(struct manage_call *call, struct span payload)
@@ -198,7 +209,7 @@ static void on_event(void *ud, unsigned events)
         buf_advance(&self->in, (size_t) count);
         take_frames(call);
     } else if (count == 0 || (errno != EAGAIN && errno != EINTR)) {
-        manage_refuse(call, 503, "the AMQP gateway has closed the connection");
+        fail(call, 503, "the AMQP gateway has closed the connection");
     }
     /* Many callers may take large messages at once. */
     call->is_over |= !web_keep_body(call->web, self->out.capacity + self->body.capacity +

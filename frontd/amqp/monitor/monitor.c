@@ -51,7 +51,7 @@ static const struct manage_route routes[] = {
     PUT("queues/{VHOST}/{NAME}", queue_put),
     DELETE("queues/{VHOST}/{NAME}", queue_delete),
     DELETE("queues/{VHOST}/{NAME}/contents", queue_purge),
-    POST("queues/{VHOST}/{NAME}/get", queue_get_messages),
+    POST("queues/{VHOST}/{NAME}/get", queue_get_messages, .flags = MANAGE_TAKES),
     GET("consumers", listing_of_vhosts, consumers_source),
     GET("consumers/{VHOST}", listing_of_vhosts, consumers_source),
 

@@ -40,7 +40,8 @@ enum {
     MANAGE_PROBE = 1,      /* it needs no current catalogue, and local programs need no login */
     MANAGE_PUBLIC = 2,     /* nobody needs a login */
     MANAGE_ANY_VHOST = 4,  /* the vhost in its path need not exist */
-    MANAGE_LARGE_BODY = 8, /* the body may be larger, and have any number of values */
+    MANAGE_LARGE_BODY = 8, /* the body may be larger, and have more values */
+    MANAGE_TAKES = 16,     /* it removes messages, so it must stop when the caller has gone */
 };
 
 /* The parameters in a path are in capitals, so that none in a query can stand for them. */

@@ -199,14 +199,14 @@ static void put_roles(struct buf *out, const Railgun__User *user, const char *ex
 /* --- users --- */
 
 /* Tags are a list, or a text with commas. */
-static bool has_administrator_tag(const json_t *body)
+static bool has_any_tag(const json_t *body, const char *wanted)
 {
     bool has_tag = false;
     ITEM_EACH (tag, body, "tags") {
-        has_tag |= strcmp(or_empty(json_string_value(tag)), ADMINISTRATOR) == 0;
+        has_tag |= text_is_among(span_or_empty(json_string_value(tag)), wanted);
     }
     for (struct span rest = span_of(item_text(body, "tags")); rest.size != 0;) {
-        has_tag |= span_is(str_trim(str_take(&rest, ',')), ADMINISTRATOR);
+        has_tag |= text_is_among(str_trim(str_take(&rest, ',')), wanted);
     }
     return has_tag;
 }
@@ -215,11 +215,14 @@ static void plan_tags(struct manage_call *call, const Railgun__User *user)
 {
     struct rights_texts rights = {0};
     const json_t *tags = json_object_get(call->body, "tags");
-    bool is_root = has_administrator_tag(call->body);
-    if (tags == NULL || json_is_null(tags) || is_root == ((user_verbs(user) & ACCESS_ROOT) != 0)) {
+    bool is_root = has_any_tag(call->body, ADMINISTRATOR);
+    bool may_operate = is_root || has_any_tag(call->body, "monitoring policymaker");
+    bool stays =
+        is_root == ((user_verbs(user) & ACCESS_ROOT) != 0) && (may_operate || !is_operator(user));
+    if (tags == NULL || json_is_null(tags) || stays) {
         return;
     }
-    put_roles(&rights.roles, user, "root");
+    put_roles(&rights.roles, user, may_operate ? "root" : "root operator");
     if (is_root) { /* it needs no allow rule, and may have none for another namespace */
         buf_printf(&rights.roles, "root%c", '\0');
     } else {
@@ -276,7 +279,7 @@ static unsigned plan_user(struct manage_call *call, struct definitions *file)
                                WITH(op, RAILGUN__ACCESS__OP__ADD_USER),
                                .user = borrowed(buf_text(&name)),
                                .namespace_ = borrowed(file->home),
-                               .n_roles = has_administrator_tag(call->body),
+                               .n_roles = has_any_tag(call->body, ADMINISTRATOR),
                                .roles = &(char *){borrowed("root")},
                                .bindings = &(Railgun__UserBinding *){&binding},
                                WITH(earlier_rules, false)};
@@ -349,6 +352,17 @@ static void refuse_operator(struct manage_call *call)
                   "vhost: a narrower permission" AMQP_UNSUPPORTED);
 }
 
+/* Kafka's ACLs grant rights in all protocols, so a permission cannot replace them. Returns true if
+ * the call has been refused for that reason. */
+static bool refuse_if_acls(struct manage_call *call, const Railgun__User *user)
+{
+    if (user->n_acls == 0 || !span_is(manage_session(call)->namespace_, user->namespace_)) {
+        return false;
+    }
+    manage_refuse(call, 400, "the user has Kafka ACLs in this vhost: delete them first");
+    return true;
+}
+
 /* Scripts give guest all rights in each vhost that they make. It has them, and is no user here. */
 static unsigned plan_permission(struct manage_call *call, struct definitions *file)
 {
@@ -364,6 +378,9 @@ static unsigned plan_permission(struct manage_call *call, struct definitions *fi
         } else if (!allows_all(call->body)) {
             refuse_operator(call);
         }
+        return 204;
+    }
+    if (refuse_if_acls(call, user)) {
         return 204;
     }
     struct rights_texts rights = other_rights(call, user);
@@ -383,6 +400,9 @@ static unsigned plan_permission_removal(struct manage_call *call, struct definit
 {
     const Railgun__User *user = user_in_path(call);
     (void) file;
+    if (user != NULL && refuse_if_acls(call, user)) {
+        return 204;
+    }
     if (user == NULL || !amqp_user_has_rights(user, manage_session(call)->namespace_)) {
         manage_refuse_missing(call);
     } else if (is_operator(user)) {
