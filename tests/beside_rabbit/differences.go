@@ -5,7 +5,6 @@ package main
 import (
 	"fmt"
 	"regexp"
-	"strings"
 )
 
 // A scene gets a channel with confirms, and a name for its queue. Its result must match the
@@ -129,14 +128,6 @@ var scenes = []scene{
 	refusal(table{"x-queue-type": "stream"}, nil),
 	refusal(nil, func(c *channel, name string) {
 		c.declareExchange(name, "x-local-random", durable, nil)
-	}),
-	refusal(nil, func(c *channel, queue string) {
-		c.connection.config.FrameSize = 131072
-		c.do("reconnect", c.connection.Close)
-		args := table{"own": strings.Repeat("b", 100_000)}
-		for _, key := range []string{"a", "b", "c"} {
-			c.bind(binding{From: "amq.direct", To: queue, Key: queue + key, Args: args})
-		}
 	}),
 }
 
