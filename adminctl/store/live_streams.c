@@ -12,7 +12,6 @@
 #include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/chunk/relatives.h"
-#include "common/wire/bindings.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/partitions.h"
@@ -403,9 +402,9 @@ static void merge_spec(struct backup *backup, const Railgun__CatalogStream *list
     if (backup->spec == NULL || listed->version >= backup->version) {
         assign(&backup->spec, &listed->spec->base);
         backup->version = listed->version;
-    } else if (backup->spec->bindings == NULL &&
-               span_or_empty(listed->spec->bindings).size > BINDINGS_SHORT_MAX) {
-        backup->spec->bindings = mem_strdup(listed->spec->bindings); /* a state has no long ones */
+    } else if (backup->spec->bindings == NULL && listed->spec->bindings != NULL) {
+        /* A state omits long bindings, and these may have been short in the older catalogue. */
+        backup->spec->bindings = mem_strdup(listed->spec->bindings);
     }
     backup->spec->epochs_above = epoch;
 }
@@ -453,10 +452,8 @@ static void merge_groups(struct lost_stream *stream, const struct lost_entry *en
     backup->group_count = kept;
 }
 
-/* Give the stream the newer configuration and the groups that were not deleted. An empty `stream`
- * becomes one without records. The entry is borrowed. */
-static void lost_merge(struct lost_stream *stream, const struct lost_entry *entry,
-                       const struct lost_copy *copy)
+void lost_merge(struct lost_stream *stream, const struct lost_entry *entry,
+                const struct lost_copy *copy)
 {
     struct backup *backup = &stream->backup;
     struct hash *listed = hash_new();

@@ -49,6 +49,11 @@ int lost_live_find(struct ctl *ctl, struct span masters, const struct lost_wish 
 int lost_live_copy(struct ctl *ctl, struct span masters, struct lost_live *self, size_t number,
                    const struct lost_copy **ret_copy);
 
+/* Give the stream the newer configuration and the groups that were not deleted. An empty `stream`
+ * becomes one without records. The entry is borrowed. */
+void lost_merge(struct lost_stream *stream, const struct lost_entry *entry,
+                const struct lost_copy *copy);
+
 /* The stream whose timers this one has; NULL: it is no table of timers. */
 const struct lost_stream *lost_live_stream_of(const struct lost_live *self,
                                               const struct lost_stream *table);

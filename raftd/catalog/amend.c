@@ -15,11 +15,15 @@ static void skip_below(struct cluster_skipped *skipped, uint64_t *next, uint64_t
     }
 }
 
-/* Replace the stored settings. Long bindings are not among the given ones: see amend_bindings. */
-static void replace_spec(const struct catalog *self, struct spec *stored, struct spec *given)
+/* Replace the stored settings. The given ones never include long bindings. Those of a saved
+ * catalogue follow (amend_bindings). Those of a replica are unknown, so the stored ones stay. */
+static void replace_spec(const struct catalog *self, struct spec *stored, struct spec *given,
+                         bool is_from_replica)
 {
     unsigned field = spec_bindings_field(stored->kind);
-    if (!spec_is_given(given, field) && catalog_has_long_bindings(self, stored)) {
+    bool keeps = is_from_replica ? self->mode.level >= CLUSTER_LEVEL_SEVEN
+                                 : catalog_has_long_bindings(self, stored);
+    if (keeps && !spec_is_given(given, field)) {
         spec_set_text(given, field, spec_text(stored, field));
     }
     catalog_restore_spec(stored, given);
@@ -33,7 +37,7 @@ static void take_settings(const struct catalog *self, struct catalog_stream *str
     spec_set_text(&spec, SPEC_STREAM_MIRROR_SECRET,
                   message->name != NULL ? message->mirror_secret
                                         : spec_text(&stream->spec, SPEC_STREAM_MIRROR_SECRET));
-    replace_spec(self, &stream->spec, &spec);
+    replace_spec(self, &stream->spec, &spec, message->name == NULL);
     stream->version = message->version;
 }
 
@@ -117,7 +121,7 @@ static void amend_exchange(struct catalog *self, const Railgun__CatalogExchange 
     exchange->version = message->version;
     catalog_stamp(self, &exchange->changed_at);
     spec_from_exchange(message->spec, &spec);
-    replace_spec(self, &exchange->spec, &spec);
+    replace_spec(self, &exchange->spec, &spec, false);
     catalog_tell(self,
                  &(struct catalog_change){.kind = CATALOG_EXCHANGE_PUT, .exchange = exchange});
 }

@@ -183,6 +183,36 @@ TEST(lost_bindings_of_any_length_come_in_small_commands)
     }
 }
 
+static void take_from_replica(struct catalog *catalog, uint64_t version, const char *bindings)
+{
+    LOCAL_BUF(command);
+    const struct catalog_stream *own = find_stream(catalog, "s");
+    const struct catalog_stream_view replica = {
+        .log_group = own->log_group,
+        .stream_id = uuid_span(&own->id),
+        .version = version,
+        WITH_MESSAGE(spec, stream_spec, .max_records = 1, .bindings = span_of(bindings))};
+    VIEW_WRITE(&command, catalog_command,
+               WITH_MESSAGE(amendment, catalog_amendment, .stream_view = &replica));
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    ck_assert_uint_eq(own->version, version);
+}
+
+/* The bindings may have become too long for the replica's configuration. */
+TEST(the_settings_of_a_replica_without_bindings_keep_the_stored_ones)
+{
+    LOCAL_BUF(command);
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = catalog_bootstrapped();
+    command_level(&command, CLUSTER_LEVEL_SEVEN);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    command_ensure_stream(&command, "s", 1, "", 1);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    take_from_replica(catalog, 2, "x old");
+    take_from_replica(catalog, 3, "x new");
+    take_from_replica(catalog, 4, "");
+    ck_assert_str_eq(spec_text(&find_stream(catalog, "s")->spec, SPEC_STREAM_BINDINGS), "x new");
+}
+
 static void set_settings(struct catalog *catalog, struct cluster_settings_view settings)
 {
     LOCAL_BUF(command);
