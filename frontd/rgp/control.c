@@ -33,6 +33,11 @@ int wrap_group_control(struct session *self, const struct frame_view *view,
     if (control->op == RAILGUN__GROUP_CONTROL__OP__REPORT && !self->is_owner) {
         return frame_refuse(self, view, ERR_DENIED, "only pushd reports on a push");
     }
+    /* A wrong `letters.end` would drop the queue's future dead letters. */
+    if (control->letters != NULL && !self->is_owner &&
+        !session_is_marked(self, view->corr, SESSION_CORR_OWN)) {
+        return frame_refuse(self, view, ERR_DENIED, "letters: only for AMQP's gateway");
+    }
     const struct catalog_group *group = NULL;
     int result = session_find_any_group(self, stream, name, &group);
     if (result != 0) {

@@ -10,6 +10,7 @@ from typing import Any
 
 import pika  # type: ignore[import]
 import rights_native
+from amqp_limits_test import letters
 from amqp_wire import Wire, raw
 from gateway_node import Node, main, run, wait_for
 from kafka_test import kcat_fails
@@ -286,6 +287,23 @@ def test_native_changes_of_a_queue_need_the_rights_of_their_effect(node: Node) -
     answers = {'amq.topic "a"': "ensure_ok", "amq.topic #": "needs consume", 'x\n"': "line 2"}
     for lines, words in answers.items():
         assert words in str(link.ask("ensure", stream | {"stream": {"bindings": lines}}))
+
+
+def test_only_the_gateway_says_which_waiting_letters_a_purge_drops(node: Node) -> None:
+    channel = Link(node).channel
+    channel.queue_declare("full", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+    dying = {"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "full"}
+    channel.queue_declare("swept", arguments=dying)
+    for queue in "full", "swept":
+        channel.basic_publish("", queue, "x")
+    wait_for(lambda: letters(node, "swept") == 1)
+    reader = Link(node, user(node, "skimmer", "allow consume stream:swept"))
+    assert reader.may("queue_purge", "swept") and letters(node, "swept") == 0
+    rules = "allow consume,manage stream:swept", "allow manage stream:swept@queue"
+    link = rights_native.Link(node, user(node, "sweeper", *rules))
+    purge = {"stream": "swept", "group": "queue", "op": "DISCARD"}
+    assert link.may("group_control", purge)
+    assert not link.may("group_control", purge | {"letters": {"relay": 1, "end": 2**64 - 1}})
 
 
 if __name__ == "__main__":
