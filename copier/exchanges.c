@@ -61,23 +61,28 @@ static int put_lacking(struct buf *spec, struct span name, struct routes theirs,
     return 0;
 }
 
-/* Send the Ensure with the spec of put_lacking. Bindings that do not fit into it follow. */
+/* Send the Ensure with the spec of put_lacking. If its bindings do not fit, send the rest of the
+ * spec, or else a part of the new bindings. The condition of the Ensure holds for one request only,
+ * so later passes bring the remainder. */
 static int update(struct rg_client *home, struct ensure_view request, struct span spec,
                   struct routes ours)
 {
     LOCAL_BUF(body);
     LOCAL_BUF(room);
+    struct binding_change_view part = {0};
     struct span all = exchange_spec_view(spec).bindings;
-    bool fits = all.size <= BINDINGS_REQUEST_MAX;
-    request.exchange = fits ? spec : bindings_put_spec(&room, spec, span_of(""));
-    ensure_view_write(&body, &request);
-    int result = request.exchange.size != 0 ? SITE_ASK(home, ENSURE, &body) : 0;
-    if (result != 0 || fits) {
-        return result;
+    if (spec.size == 0) {
+        return 0;
     }
-    return site_change_bindings(
-        home, (struct ensure_view){.kind = request.kind, .name = request.name},
-        (struct binding_change_view){.added = span_after(all, ours.bindings.size)});
+    request.exchange =
+        all.size <= BINDINGS_REQUEST_MAX ? spec : bindings_put_spec(&room, spec, span_of(""));
+    if (request.exchange.size == 0) {
+        struct span lacking = span_after(all, ours.bindings.size);
+        part.added = bindings_take_lines(&lacking);
+        request.binding_change_view = &part;
+    }
+    ensure_view_write(&body, &request);
+    return SITE_ASK(home, ENSURE, &body);
 }
 
 /* Ours is read after the revision, so a late request undoes no binding of a promoted site. */
