@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 
 #include "frontd/catalog/group_sets.h"
@@ -56,14 +57,16 @@ static void changes_group(struct changes *self, const char *name, uint64_t id, u
 }
 
 static void changes_exchange(struct changes *self, uint32_t number, const char *namespace_,
-                             const char *name, const char *spec)
+                             const char *name, const char *description)
 {
+    LOCAL_BUF(spec);
     struct buf exchange CLOSED_BY(buf_release) = {0};
     pb_append_bytes(&exchange, 1, span_of(namespace_));
     pb_append_bytes(&exchange, 2, span_of(name));
-    if (spec != NULL) {
+    if (description != NULL) {
         pb_append_varint(&exchange, 3, 4);
-        pb_append_bytes(&exchange, 4, span_of(spec));
+        pb_append_bytes(&exchange, 4,
+                        VIEW_WRITE(&spec, exchange_spec, .description = span_of(description)));
     }
     pb_append_bytes(&self->bytes, number, buf_span(&exchange));
 }
@@ -377,8 +380,8 @@ TEST(catalog_knows_exchanges_by_namespace_and_name)
     changes_exchange(&changes, EXCHANGES, "b", "x", "two");
     apply(catalog, &changes);
     ck_assert_uint_eq(catalog_exchange_count(catalog), 2);
-    ck_assert(span_is(exchange(catalog, "a", "x")->spec, "one"));
-    ck_assert(span_is(exchange(catalog, "b", "x")->spec, "two"));
+    ck_assert(span_is(exchange_spec_view(exchange(catalog, "a", "x")->spec).description, "one"));
+    ck_assert(span_is(exchange_spec_view(exchange(catalog, "b", "x")->spec).description, "two"));
     ck_assert(span_is(exchange(catalog, "b", "x")->namespace_, "b"));
     ck_assert(span_is(exchange(catalog, "b", "x")->name, "x"));
     ck_assert_uint_eq(exchange(catalog, "a", "x")->version, 4);
@@ -386,7 +389,8 @@ TEST(catalog_knows_exchanges_by_namespace_and_name)
     changes_begin(&changes, 2, false, false);
     changes_exchange(&changes, EXCHANGES, "a", "x", "changed");
     apply(catalog, &changes);
-    ck_assert(span_is(exchange(catalog, "a", "x")->spec, "changed"));
+    ck_assert(
+        span_is(exchange_spec_view(exchange(catalog, "a", "x")->spec).description, "changed"));
     changes_begin(&changes, 3, false, false);
     changes_exchange(&changes, EXCHANGES_DELETED, "b", "x", NULL);
     changes_exchange(&changes, EXCHANGES_DELETED, "b", "unheard-of", NULL);
