@@ -3,6 +3,7 @@
 #include "common/show/output.h"
 
 #include <inttypes.h>
+#include <stdalign.h>
 #include <stdio.h>
 #include <time.h>
 

@@ -1,6 +1,8 @@
 /* bindings: see the header. Owns nothing. Must never cut a line in two. */
 #include "common/wire/bindings.h"
 
+#include <assert.h>
+
 #include "common/base/str.h"
 #include "common/wire/fields.h"
 #include "common/wire/settings.h"
