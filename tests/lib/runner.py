@@ -26,7 +26,6 @@ import math
 import os
 import random
 import shutil
-import signal
 import subprocess
 import sys
 import time
@@ -76,17 +75,6 @@ class Queue:
         self.prefix = own_network()
         self.most = int(os.environ.get("TEST_JOBS", 6 * PROCESSORS))
         self.running: dict[int, tuple[Job, float, subprocess.Popen[bytes]]] = {}
-        for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
-            if signal.getsignal(number) != signal.SIG_IGN:
-                signal.signal(number, self.end_by_signal)
-
-    def end_by_signal(self, number: int, _: object) -> None:
-        """Pass a signal on to the jobs, whose sessions do not get it, and end by that signal."""
-        for pid in self.running:
-            with suppress(ProcessLookupError):
-                os.killpg(pid, number)
-        signal.signal(number, signal.SIG_DFL)
-        signal.raise_signal(number)
 
     def log_of(self, job: Job) -> Path:
         """Return the file for the output of a job."""
@@ -131,9 +119,6 @@ class Queue:
                 stderr=log,
                 env=self.environment_of(job),
                 preexec_fn=adopt_orphans,
-                # Linux shares the processors among sessions, and each detached node has one. In
-                # one session, all jobs together would get as little as that node.
-                start_new_session=not job.is_online,  # sudo needs the terminal
             )
         self.running[process.pid] = job, time.monotonic(), process
 

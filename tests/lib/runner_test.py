@@ -160,20 +160,6 @@ def test_check_has_each_subject_and_names_only_tests_that_exist() -> None:
             assert any(word in each for each in text.splitlines() if "def test_" in each), word
 
 
-def test_a_job_has_its_own_session_and_ends_with_the_runner() -> None:
-    with tempfile.TemporaryDirectory() as folder:
-        pipe = Path(folder, "pipe")
-        os.mkfifo(pipe)
-        job = f"exec > {pipe}; cut -d' ' -f6 /proc/$$/stat; exec sleep 600"
-        code = "import runner, sys; runner.Queue(runner.Path(sys.argv[1]))"
-        code += ".run([runner.Job('sample', ['sh', '-c', sys.argv[2]], 1)], 1)"
-        command = [sys.executable, "-Bc", code, folder, job]
-        with subprocess.Popen(command, cwd="tests/lib") as process, pipe.open() as output:
-            session = int(output.readline())
-            process.terminate()
-            assert session != os.getsid(0) and output.read() == ""
-
-
 def test_the_costly_tests_exist_and_only_they_are_left_out() -> None:
     jobs = suites.gateway_jobs(Path()) + suites.library_jobs(Path())
     for line in set(choose.costly()) - {job.name for job in jobs}:
