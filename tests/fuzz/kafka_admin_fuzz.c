@@ -775,6 +775,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     metrics = metrics_new();
     struct kafka_part *part = kafka_admin_new(&frontd);
     uint64_t counter = 0;
+    frontd.counters.delivered_records = &counter;
     struct kafka kafka = {.frontd = &frontd,
                           .parts[1] = *part,
                           .produced = &counter,
