@@ -9,7 +9,7 @@
 
 static_assert(STREAM_SPEC__BINDINGS == EXCHANGE_SPEC__BINDINGS, "one writer serves both");
 static_assert(SPEC_STREAM_BINDINGS_LIMIT == BINDINGS_REQUEST_MAX, "settings.txt limits a request");
-static_assert(SPEC_EXCHANGE_BINDINGS_LIMIT == BINDINGS_REQUEST_MAX, "and that of an exchange");
+static_assert(SPEC_EXCHANGE_BINDINGS_LIMIT == BINDINGS_REQUEST_MAX, "the same for an exchange");
 
 struct span bindings_take_lines(struct span *rest)
 {

@@ -9,7 +9,7 @@
 
 #include "frontd/session/session.h"
 
-/* Does the stream count for this session? */
+/* Is the stream included in the usage that this client is shown? */
 bool list_usage_counts(const struct session *session, const struct catalog_stream *stream);
 /* How many replicas of the stream count. */
 uint32_t list_usage_replicas(const struct frontd *frontd, const struct catalog_stream *stream);

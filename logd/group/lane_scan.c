@@ -1,6 +1,6 @@
 /* lane_scan: fills the lanes of a group with priorities (priorities.h), and passes messages over.
- * Owns nothing. Must never pass over a message that was delivered, nor make one ready while an older
- * one of its lane is passed over: it would come twice. */
+ * Owns nothing. Must never pass over a message that was delivered, nor make one ready while an
+ * older one of its lane is passed over: it would come twice. */
 
 #include "logd/group/private.h"
 

@@ -9,7 +9,8 @@
  * them (passed.h), and resumes them as it gets room. They are read a second time only if the list
  * was full, or is lost with its leader. That scan fills the lists of the other lanes, too.
  *
- * A lane's retries go before its new messages. Suspects are in no lane: suspects.h has their order. */
+ * A lane's retries go before its new messages. Suspects are in no lane: suspects.h has their
+ * order. */
 #ifndef LOGD_GROUP_PRIORITIES_H
 #define LOGD_GROUP_PRIORITIES_H
 

@@ -290,7 +290,7 @@ manage_step_fn exchange_publish;
 /* --- change.c --- */
 
 /* Add requests with change_add or through `file`, or refuse the call. Returns the status of
- * success, or 0 to be called again in the next step. After a conflict, the plan begins anew. */
+ * success, or 0 to be called again in the next step. After a conflict, the plan starts again. */
 typedef unsigned change_plan_fn(struct manage_call *call, struct definitions *file);
 void change_begin(struct manage_call *call, change_plan_fn *plan);
 /* The request is for the session's namespace. */
