@@ -70,6 +70,8 @@ def library_sources(work: Path) -> list[Path]:
     generated = sorted(work.glob("common/wire/*.c"))
     (work / "common/wire/fields.h").write_text(
         run("awk", "-f", ROOT / "common/wire/fields.awk", *generated))
+    (work / "common/wire/settings.h").write_text(
+        run("awk", "-f", ROOT / "common/wire/settings.awk", ROOT / "common/wire/settings.txt"))
     run("awk", "-f", ROOT / "common/wire/view.awk", *generated)
     generated += sorted(work.glob("common/wire/*.view.c"))
     return generated + sorted(file for folder in LIBRARY for file in (ROOT / folder).rglob("*.c"))
