@@ -341,8 +341,9 @@ def faults_are_shown_as_unknown_or_stale(page: Browser, cluster: Cluster) -> Non
         page.wait("all('[aria-label=\"All nodes\"] tr:last-child .unknown').length == 4")
         cluster.ctl("stream", "move", "growing", "--to", "1,2,3")
         page.shows("default/growing", "1, 2, 3", within="[aria-label='Moves under way']")
-        # Only the five oldest streams are named, and deleted streams may be among them.
-        page.shows("default/orders", "repair_after", within="[aria-label='Moves that wait']")
+        # The planner names five of the streams that wait, in no fixed order.
+        page.wait(r"/((default|blue)\/\S+, ){4}(default|blue)\/.*\s+a node is down.*repair_after/"
+                  """.test(text("[aria-label='Moves that wait']"))""")
     with cluster.hung(0, "frontd-0"):
         page.shows("This is the state of", within=".stale")
         page.shows("Cluster: unknown", within=".bar")
