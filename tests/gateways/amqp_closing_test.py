@@ -2,6 +2,7 @@
 
 import select
 import signal
+import subprocess
 
 from amqp_wire import Wire, message, method
 from gateway_node import Node, main, wait_for
@@ -19,6 +20,12 @@ def exists(wire: Wire, queue: str) -> bool:
         wire.send(method(Channel.Close(200, "", 0, 0), 2))
         wire.read(Channel.CloseOk)
     return getattr(answer, "reply_code", 0) != 404
+
+
+def takes_messages(node: Node, queue: str) -> bool:
+    """A queue that has ended refuses them at once, but the catalogue lists it a moment longer."""
+    done = subprocess.run(node.command("pub", queue, "x"), capture_output=True, check=False)
+    return done.returncode == 0
 
 
 def subscribe(wire: Wire) -> None:
@@ -44,9 +51,10 @@ def test_the_queues_of_a_connection_end_before_it_hears_of_a_stop(_: Node) -> No
     with Node("--amqp-port", "0", env=env) as node, Wire(node) as wire:
         subscribe(wire)
         wire.declare("last")
+        assert takes_messages(node, "own")
         node.kill("frontd-15", signal.SIGTERM)
         assert wire.read(Connection.Close).reply_code == 320
-        assert {"events", "own"}.isdisjoint(node.adminctl("queue", "ls").split())
+        assert not takes_messages(node, "events") and not takes_messages(node, "own")
         wire.send(Queue.Declare(queue="late", exclusive=True), message("last", "kept"))
         wait_for(lambda: node.adminctl("read", "last", "-f", "%p") == "kept")
         assert "late" not in node.adminctl("queue", "ls")
