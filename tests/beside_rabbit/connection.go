@@ -67,6 +67,8 @@ func (k *socket) hold(holds bool) {
 	k.holds = holds
 }
 
+var guest = amqp.URI{Username: "guest", Password: "guest"}
+
 type connection struct {
 	*amqp.Connection
 	story    *story
@@ -81,15 +83,18 @@ func (s *story) port() int { return s.round.ports[s.IntN(60)%len(s.round.ports)]
 func (s *story) connect() *connection { return s.connectTo(s.round.vhost) }
 
 func (s *story) connectTo(vhost string) *connection {
-	c := &connection{story: s, port: s.port(),
-		config: amqp.Config{Vhost: vhost, FrameSize: pick(s, 8192, 131072)}}
+	return s.connectWith(s.port(), amqp.Config{Vhost: vhost})
+}
+
+func (s *story) connectWith(port int, config amqp.Config) *connection {
+	config.FrameSize = pick(s, 8192, 131072)
+	c := &connection{story: s, port: port, config: config}
 	c.dial()
 	s.connections = append(s.connections, c)
 	return c
 }
 
 func (c *connection) dial() {
-	guest := amqp.URI{Username: "guest", Password: "guest"}
 	c.config.SASL = []amqp.Authentication{guest.PlainAuth()}
 	if len(c.story.connections) == 1 {
 		c.config.SASL[0] = guest.AMQPlainAuth()

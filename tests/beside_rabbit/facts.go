@@ -47,6 +47,8 @@ func (f facts) put(path string, value any) facts {
 // putTyped is for the values of tables, whose types a program sees, too.
 func (f facts) putTyped(path string, value any) facts {
 	switch v := value.(type) {
+	case object:
+		return f.putTyped(path, table(v))
 	case table:
 		for key, item := range v {
 			f.putTyped(path+"."+key, item)

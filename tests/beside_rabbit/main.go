@@ -34,7 +34,8 @@ var plots = map[string]func(*story){
 	"global": globalStory, "expiry": expiryStory, "retries": retryStory, "full": fullStory,
 	"replies": replyStory, "monitor": monitorStory, "differences": differenceStory,
 	"prefetch": prefetchStory, "bursts": burstStory, "standby": standbyStory, "hash": hashStory,
-	"rounds": roundStory, "typed": typedStory,
+	"rounds": roundStory, "typed": typedStory, "uploads": uploadStory, "logins": loginStory,
+	"bindings": bindingStory, "random": randomStory,
 }
 
 // judge plays the stories on so many nodes. A script may have been noted before RabbitMQ had done

@@ -16,6 +16,7 @@ import (
 func askMonitor(amqpPort int, method, route string, body ...string) (status int, answer any) {
 	address := fmt.Sprintf("http://guest:guest@127.0.0.1:%d/api/%s", amqpPort+10000, route)
 	request := Must(http.NewRequest(method, address, strings.NewReader(strings.Join(body, ""))))
+	request.Header.Set("Content-Type", "application/json")
 	request.Close = true
 	response, err := (&http.Client{Timeout: StartLimit}).Do(request)
 	if err != nil {

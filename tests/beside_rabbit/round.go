@@ -25,6 +25,12 @@ const rabbitVhost = "r"
 // On both servers, the default queue type of this vhost is quorum.
 const typedVhost, typedDefault = "typed", `"default_queue_type": "quorum"`
 
+// With these limits, a small crowd has to wait. insecure_listen admits guest from proxyAddress.
+const frontdSettings = `run_dir = "$NODE_DIR/run"; data_dir = "$NODE_DIR/data/frontd";
+limits = { inbound_total = "4M"; connections_per_address = 2; };
+insecure_listen = %t;
+`
+
 type round struct {
 	logs      string // each node adds -N.log
 	ports     []int
@@ -87,6 +93,11 @@ func replay(nodes, attempt int, names []string, scripts map[string][]event) []*s
 	name := fmt.Sprintf("%d-nodes-%d", nodes, attempt)
 	cluster := NewRailgun(Site{Nodes: nodes, FirstPort: 15000, Protocol: "amqp",
 		Folder: filepath.Join(folder, name), Logs: filepath.Join(logs, name)}, programs)
+	for node := range nodes {
+		Check(os.MkdirAll(cluster.Dir(node)+"/etc", 0o700))
+		Check(os.WriteFile(cluster.Dir(node)+"/etc/frontd.conf",
+			fmt.Appendf(nil, frontdSettings, proxyAddress != nil), 0o600))
+	}
 	cluster.Start()
 	defer cluster.Close()
 	definitions := filepath.Join(folder, "definitions.json")

@@ -164,3 +164,39 @@ func headerStory(s *story) {
 	}
 	s.wander(20, n.bind, n.bind, n.unbind, n.unbind, n.publish)
 }
+
+// Railgun stores and sends a queue's bindings in other ways beyond 4 KiB and beyond 256 KiB. The
+// first queue is beyond both until after the fault, and the second one is near the lower limit.
+func bindingStory(s *story) {
+	n := newNetwork(s, s.name)
+	n.builder.declareExchange(s.name, pick(s, "direct", "topic", "headers"), durable, nil)
+	add := func(queue string, count, size int) (all []binding) {
+		for i := range count {
+			key := fmt.Sprint("user.", i)
+			b := binding{s.name, queue, key, table{key: strings.Repeat("v", size)}, false}
+			n.builder.bind(b)
+			all = append(all, b)
+		}
+		return all
+	}
+	large, small := add(n.targets[0], 56, 6000), add(n.targets[1], 3, 1500)
+	publish := func(b binding) {
+		m := s.message()
+		m.Headers = b.Args
+		n.publisher.publish(s.name, b.Key, true, m)
+	}
+	s.wander(10, func() {
+		b := pick(s, pick(s, large, large[:3], small)...)
+		if s.oneIn(3) {
+			n.builder.bind(b)
+		} else {
+			n.builder.unbind(b)
+		}
+		publish(b)
+		publish(pick(s, large...))
+		n.publisher.sync()
+	})
+	for _, queue := range n.targets[:2] {
+		api{s, s.port(), s.round.vhost}.call("GET", route("queues/VHOST", queue, "bindings"), nil)
+	}
+}

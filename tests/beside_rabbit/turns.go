@@ -95,3 +95,35 @@ func hashStory(s *story) {
 		}
 	})
 }
+
+// Each message must reach exactly one of the bound queues, or return if there is none.
+func randomStory(s *story) {
+	builder, c := s.connect().channel(), s.connect().channelWith("confirm")
+	builder.declareExchange(s.name, "x-local-random", durable, nil)
+	queues, isBound := []string{s.name + ".0", s.name + ".1", s.name + ".2"}, map[string]bool{}
+	for _, queue := range queues {
+		builder.declare(queue, durable, nil)
+	}
+	s.wander(8, func() {
+		b := binding{From: s.name, To: pick(s, queues...)}
+		if isBound[b.To] = !s.oneIn(3); isBound[b.To] {
+			builder.bind(b)
+		} else {
+			builder.unbind(b)
+		}
+		c.publish(s.name, s.text(), true, s.message())
+		c.sync()
+		c.ask("get from each queue", func() (facts, error) {
+			f := facts{}
+			for _, queue := range queues {
+				if m, found, err := c.Get(queue, true); err != nil {
+					return nil, err
+				} else if found {
+					place := fmt.Sprintf("%s in a queue that is bound: %t", m.Body, isBound[queue])
+					f.put(place, f.number(place)+1+int(m.MessageCount))
+				}
+			}
+			return f, nil
+		})
+	})
+}
