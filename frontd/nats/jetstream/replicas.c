@@ -12,7 +12,7 @@
 #include "frontd/session/audit.h"
 #include "frontd/stream/to_logd.h"
 
-enum { DEFAULT_REPLICAS = 3, LOOK_MS = 50, LOOKS_MAX = 80 };
+enum { DEFAULT_REPLICAS = 3, LOOK_MS = 50, LOOKS_PER_TRY = 20, LOOKS_MAX = 80 };
 
 /* --- num_replicas --- */
 
@@ -197,11 +197,14 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     struct stream_info_view info =
         stream_info_view(answer->error == 0 ? describe_ok_view(answer->body).stream : span_of(""));
     bool has_changed = info.term > self->old_term && is_preferred(self, info.leader);
+    /* The leader gives up a handover whose successor stalls, and another replica may win. */
+    bool is_due = self->old_term == 0 ||
+                  (self->looks % LOOKS_PER_TRY == 0 && info.leader != 0 && info.behind.count > 1);
     if (self->old_term != 0 ? has_changed : info.behind.count <= 1) {
         jet_confirm(call, answer);
     } else if (++self->looks > LOOKS_MAX) {
         jet_refuse(call, JET_UNAVAILABLE, "no other replica has taken over yet");
-    } else if (self->old_term != 0 || !hand_over(call, &info)) {
+    } else if (!is_due || !hand_over(call, &info)) {
         jet_pause(call, LOOK_MS, look);
     }
 }
