@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/bus/bundle.h"
 #include "common/bus/knock.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/freshness.h"
@@ -19,6 +20,7 @@
 #include "frontd/base/answer.h"
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/session/audit.h"
 #include "frontd/session/session.h"
 #include "frontd/stream/to_logd.h"
 
@@ -64,6 +66,7 @@ struct effect {
     bool is_revocation;
     uint64_t knock_until_ms; /* 0: the knocks have not begun */
     struct wheel_timer timer;
+    struct wheel_timer audit_timer;
 };
 
 /* --- the answer --- */
@@ -195,6 +198,7 @@ static void finish(struct effect *self)
         accept_change(self);
     }
     wheel_cancel(loop_wheel(request->frontd->loop), &self->timer);
+    wheel_cancel(loop_wheel(request->frontd->loop), &self->audit_timer);
     for (size_t i = 0; i < self->count; i++) {
         knock_destroy(&self->nodes[i].knock);
     }
@@ -362,6 +366,18 @@ static bool ask_leader(struct effect *self)
     return true;
 }
 
+/* On a lone node, a stored change is never refused. So log it while the logd answers. */
+static void on_audit_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    struct request *request = ud;
+    struct frontd *frontd = request->frontd;
+    struct request stored = {.audit = request->audit};
+    request->audit = NULL;
+    bus_flush(frontd->bus); /* the questions leave first; a failure may end the request */
+    audit_outcome(frontd->audit, &stored);
+}
+
 /* This frontd has the change, or has waited too long for it. */
 static void begin(struct request *request, bool is_revocation)
 {
@@ -382,6 +398,7 @@ static void begin(struct request *request, bool is_revocation)
     self->is_connecting = true;
     self->connect_until_ms = to_raftd_nodes_ms(frontd->raftd) + EFFECT_CONNECT_MS;
     wheel_timer_init(&self->timer, on_timer, self);
+    wheel_timer_init(&self->audit_timer, on_audit_timer, request);
     WALK_EACH (struct upstream, logd, to_logd_next, frontd->logd) {
         uint32_t number = upstream_node(logd);
         if (number == 0 || bus_next_node(frontd->bus, number - 1) == number) {
@@ -392,6 +409,9 @@ static void begin(struct request *request, bool is_revocation)
                 .logd = logd,
             };
         }
+    }
+    if (self->count == 1 && request->audit != NULL) {
+        loop_timer_start(frontd->loop, &self->audit_timer, 0);
     }
     if (ask_leader(self) || step(self)) {
         request_hold(request);
