@@ -37,18 +37,27 @@ static void fail(struct repair *self, int error, const char *detail, const char 
     self->state = self->state == REPAIR_BEGUN ? REPAIR_BEGUN : REPAIR_REFUSED;
 }
 
+/* A bind does not raise the version, so the newer log decides between equal versions. */
+static bool has_newer_config(const Railgun__ReplicaReport *one, const Railgun__ReplicaReport *other)
+{
+    if (one->config->version != other->config->version) {
+        return one->config->version > other->config->version;
+    }
+    return one->last_term != other->last_term ? one->last_term > other->last_term
+                                              : one->last_index > other->last_index;
+}
+
 const Railgun__EntryConfig *repair_config(const struct census_stream *stream, size_t node_count)
 {
-    const Railgun__EntryConfig *newest = NULL;
+    const Railgun__ReplicaReport *newest = NULL;
     for (size_t i = 0; i < node_count; i++) {
         const Railgun__ReplicaReport *report = stream->nodes[i].report;
-        const Railgun__EntryConfig *config = report != NULL ? report->config : NULL;
-        if (config != NULL && config->name != NULL &&
-            (newest == NULL || config->version > newest->version)) {
-            newest = config;
+        if (report != NULL && report->config != NULL && report->config->name != NULL &&
+            (newest == NULL || has_newer_config(report, newest))) {
+            newest = report;
         }
     }
-    return newest;
+    return newest != NULL ? newest->config : NULL;
 }
 
 /* --- asking the replicas --- */

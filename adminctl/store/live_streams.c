@@ -403,7 +403,7 @@ static void merge_spec(struct backup *backup, const Railgun__CatalogStream *list
         assign(&backup->spec, &listed->spec->base);
         backup->version = listed->version;
     } else if (backup->spec->bindings == NULL && listed->spec->bindings != NULL) {
-        /* A state omits long bindings, and these may have been short in the older catalogue. */
+        /* A state omits bindings above 256 KiB, and the older catalogue may have had fewer. */
         backup->spec->bindings = mem_strdup(listed->spec->bindings);
     }
     backup->spec->epochs_above = epoch;

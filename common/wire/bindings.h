@@ -8,10 +8,10 @@
 #include "common/wire/client.view.h"
 
 enum {
-    /* At level 7, only the changes of a longer text go to the catalogue's watchers, and logd does
-     * not keep such a text. */
+    /* At level 7, only the changes of a longer text go to the catalogue's watchers. */
     BINDINGS_SHORT_MAX = 4 << 10,
-    /* The most bytes in one request: of the whole text, or of a BindingChange. */
+    /* The most bytes in one request: of the whole text, or of a BindingChange. A stream's replicas
+     * do not store a longer text. */
     BINDINGS_REQUEST_MAX = 256 << 10,
 };
 

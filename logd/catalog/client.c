@@ -9,10 +9,10 @@
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/daemon/nodes.h"
-#include "common/wire/bindings.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/base/clocks.h"
+#include "logd/catalog/configs.h"
 #include "logd/catalog/intake.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
@@ -40,6 +40,7 @@ enum { CATALOG_WATCH_TIMEOUT_MS = 10000, CATALOG_RETRY_MS = 500, CATALOG_LATER_M
 struct catalog_client {
     struct logd *logd;
     struct catalog_progress *progress; /* in struct logd */
+    struct configs *configs;
     struct deleted *deleted;
     struct grace *grace;
     struct intake *intake;
@@ -142,6 +143,7 @@ struct catalog_client *catalog_client_new(struct logd *logd, const char *peer)
         .on_change = catalog_on_freshness,
         .ud = logd,
     });
+    self->configs = configs_new(logd);
     self->deleted = deleted_new(logd);
     self->intake =
         intake_new(logd, (struct intake_events){catalog_make_stream, catalog_apply, self});
@@ -316,42 +318,6 @@ void catalog_client_on_down(struct catalog_client *self, struct bus_link *link)
 
 /* --- streams --- */
 
-/* Long bindings are left out, because logd is not told of their changes. */
-static void config_pack(struct buf *out, const struct catalog_stream_view *stream, struct span path,
-                        uint32_t level)
-{
-    LOCAL_BUF(room);
-    bool has_long = level >= CLUSTER_LEVEL_SEVEN &&
-                    stream_spec_view(stream->spec).bindings.size > BINDINGS_SHORT_MAX;
-    struct span spec =
-        has_long ? bindings_put_spec(&room, stream->spec, span_of("")) : stream->spec;
-    buf_reset(out);
-    VIEW_WRITE(out, entry_config, WITH(stream_id, stream->stream_id), WITH(name, path),
-               WITH(version, stream->version), WITH(spec, spec));
-    if (stream->repair.size != 0) {
-        VIEW_WRITE(out, entry_config,
-                   WITH(sender_id, catalog_repair_view(stream->repair).sender_id),
-                   WITH(repairs, catalog_repair_view(stream->repair).count));
-    }
-}
-
-static void config_take(struct stream *stream, const struct catalog_stream_view *told,
-                        struct span path)
-{
-    LOCAL_BUF(packed);
-    config_pack(&packed, told, path, stream->logd->mode.level);
-    const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
-    if (stream_has_newer_config(stream, buf_span(&packed))) {
-        log_error("the catalogue's configuration of a stream is older than the stream's own",
-                  "log_group=%" PRIu64 " version=%" PRIu64 " own_version=%" PRIu64
-                  " action=\"ignored: its limits might remove records\" remedy=\"ensure the stream "
-                  "with a higher version\"",
-                  told->log_group, told->version, stream->version);
-    } else if (!span_equal(buf_span(current), buf_span(&packed))) {
-        stream_want_config(stream, buf_span(&packed));
-    }
-}
-
 static bool is_deleted_here(const struct logd *logd, uint64_t log_group)
 {
     const struct stream *stream = streams_find(logd, log_group);
@@ -433,7 +399,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         take_later(self, told.log_group, bytes);
     }
     pending_repairs_take(logd->pending_repairs, stream, bytes, self->node);
-    config_take(stream, &told, path);
+    configs_give(self->configs, stream, &told, path);
     if (stream_is_closed(stream) != (told.deleted_us != 0)) {
         log_info(told.deleted_us != 0 ? "stream deleted, its grace period begins"
                                       : "stream undeleted",
@@ -475,6 +441,7 @@ static void catalog_on_later(struct wheel_timer *timer, void *ud)
 static void catalog_delete_stream(struct catalog_client *self, uint64_t log_group)
 {
     later_free(hash64_remove(self->later, log_group));
+    configs_forget(self->configs, log_group);
     (void) hash64_remove(self->progress->log_groups, log_group); /* it may be absent */
     remote_remove(self->logd->remote_streams, log_group);
     struct stream *stream = streams_find(self->logd, log_group);
@@ -795,10 +762,15 @@ static void catalog_apply(void *ud, struct span changes, size_t made)
     nodes_learn(logd->bus, changes);
     neighbours_learn(logd->neighbours, changes);
     VIEW_EACH_ITEM (catalog_changes, item, &head) {
+        if (item.list == &head.streams) {
+            configs_note_stream(self->configs, item.bytes, self->node);
+        }
         if (item.list == &head.streams && made != 0) {
             made--;
         } else if (item.list == &head.streams) {
             catalog_take_stream(self, item.bytes);
+        } else if (item.list == &head.bindings) {
+            configs_note_bindings(self->configs, item.bytes);
         } else if (item.list == &head.streams_deleted) {
             catalog_delete_stream(self, item.number);
         } else if (item.list == &head.groups) {

@@ -16,8 +16,9 @@
 
 enum {
     PAGE_MAX = 256,
-    GROUPS_MAX = 1000,  /* in one report */
-    CORRUPT_MAX = 1000, /* ranges of a stream */
+    PAGE_BYTES = 1 << 20, /* a report may have 256 KiB of bindings */
+    GROUPS_MAX = 1000,    /* in one report */
+    CORRUPT_MAX = 1000,   /* ranges of a stream */
     PAUSE_MS = 60000,
     QUESTIONS_MAX = 16,
     PATIENCE_MS = 3000,
@@ -240,12 +241,13 @@ static void put_page(struct buf *out, const struct logd *logd, uint64_t after)
         }
     }
     SORT_NUMBERS(numbers, count);
-    for (size_t i = 0; i < count && i < PAGE_MAX; i++) {
+    size_t listed = 0;
+    while (listed < count && listed < PAGE_MAX && out->size < PAGE_BYTES) {
         size_t report = pb_begin(out, REPAIR_OK__REPLICAS);
-        put_report(out, logd, numbers[i]);
+        put_report(out, logd, numbers[listed++]);
         pb_end(out, report);
     }
-    pb_append_varint(out, REPAIR_OK__MORE, count > PAGE_MAX);
+    pb_append_varint(out, REPAIR_OK__MORE, listed < count);
     mem_free(numbers);
 }
 

@@ -61,7 +61,7 @@ static int streams_propose_config(struct logd *logd, struct stream *stream)
     } else if (stream_waits_alone(stream, error)) {
         return ERR_OVERLOADED;
     } else if (error != ERR_POISONED && error != ERR_NOT_LEADER) {
-        INVARIANT(error != ERR_TOO_LARGE); /* a configuration has only some kilobytes */
+        INVARIANT(error != ERR_TOO_LARGE); /* its bindings have at most 256 KiB */
         return ERR_AGAIN;
     }
     return 0;

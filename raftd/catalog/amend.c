@@ -15,8 +15,8 @@ static void skip_below(struct cluster_skipped *skipped, uint64_t *next, uint64_t
     }
 }
 
-/* Replace the stored settings. The given ones never include long bindings. Those of a saved
- * catalogue follow (amend_bindings). Those of a replica are unknown, so the stored ones stay. */
+/* Replace the stored settings. The long bindings of a saved catalogue follow (amend_bindings). A
+ * replica without bindings may have had too many to store, so the stored ones stay. */
 static void replace_spec(const struct catalog *self, struct spec *stored, struct spec *given,
                          bool is_from_replica)
 {

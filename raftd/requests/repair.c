@@ -20,7 +20,7 @@
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
 
-enum { PAGE_MAX = 256 };
+enum { PAGE_MAX = 256, PAGE_BYTES = 1 << 20 };
 
 static int compare_streams(const void *a, const void *b)
 {
@@ -43,14 +43,16 @@ static void put_streams(struct buf *out, const struct catalog *catalog,
         }
     }
     qsort((void *) streams, count, sizeof(*streams), compare_streams);
-    for (size_t i = 0; i < count && i < PAGE_MAX; i++) {
+    size_t listed = 0;
+    for (size_t start = out->size;
+         listed < count && listed < PAGE_MAX && out->size - start < PAGE_BYTES;) {
         size_t item = pb_begin(out, REPAIR_OK__STREAMS);
-        struct catalog_stream shown = *streams[i];
+        struct catalog_stream shown = *streams[listed++];
         shown.spec.given &= ~SPEC_BIT(SPEC_STREAM_MIRROR_SECRET);
         catalog_stream_pack(&shown, out);
         pb_end(out, item);
     }
-    pb_append_varint(out, REPAIR_OK__MORE, count > PAGE_MAX);
+    pb_append_varint(out, REPAIR_OK__MORE, listed < count);
     mem_free((void *) streams);
 }
 
