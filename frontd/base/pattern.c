@@ -54,8 +54,9 @@ static void escape(struct span text, struct buf *out)
 
 struct pattern *pattern_new(struct span text)
 {
-    const uint32_t options = PCRE2_ANCHORED | PCRE2_ENDANCHORED | PCRE2_AUTO_CALLOUT |
-                             PCRE2_NO_AUTO_POSSESS | PCRE2_NEVER_UTF | PCRE2_DUPNAMES;
+    /* Not PCRE2_ENDANCHORED: this matcher would also apply it to each lookahead and lookbehind. */
+    const uint32_t options = PCRE2_ANCHORED | PCRE2_AUTO_CALLOUT | PCRE2_NO_AUTO_POSSESS |
+                             PCRE2_NEVER_UTF | PCRE2_DUPNAMES;
     struct pattern *self = MEM_NEW(struct pattern);
     int error = 0;
     PCRE2_SIZE error_at = 0;
@@ -99,5 +100,5 @@ bool pattern_accepts(struct pattern *self, struct span name, uint64_t *work)
     if (result < 0 && result != PCRE2_ERROR_NOMATCH) {
         *work = PATTERN_WORK_MAX + 1;
     }
-    return result >= 0;
+    return result >= 0 && pcre2_get_ovector_pointer(self->match)[1] == name.size; /* the longest */
 }
