@@ -209,37 +209,49 @@ void queue_choose_again(struct groups *self)
     }
 }
 
-static bool is_before(const struct member *one, const struct member *other)
+/* As in RabbitMQ, a higher priority displaces the active consumer only in a quorum queue. */
+static bool is_before(const struct member *one, const struct member *other, bool is_quorum)
 {
-    if (one->role.is_active != other->role.is_active) {
+    uint32_t priority = one->share.standing.priority;
+    uint32_t others = other->share.standing.priority;
+    if (one->role.is_active != other->role.is_active && (!is_quorum || priority == others)) {
         return one->role.is_active;
     }
-    if (one->share.standing.priority != other->share.standing.priority) {
-        return one->share.standing.priority > other->share.standing.priority;
-    }
-    return one->role.rank < other->role.rank;
+    return priority != others ? priority > others : one->role.rank < other->role.rank;
 }
 
-/* The former one may still hold messages, so there are no epochs as in other exclusive groups. */
-static void choose_active(struct group *group)
+/* A former consumer may still hold messages, so there are no epochs as in other exclusive groups.
+ * Returns false while a displaced one holds messages: it stays active, but all consumers wait. */
+static bool choose_active(struct group *group)
 {
+    const struct group_limits *limits = &group_replicated(group)->limits;
     const struct member *best = NULL;
+    const struct member *holder = NULL;
     MEMBER_EACH (group, share) {
         const struct member *member = member_of(share);
-        if (group_replicated(group)->limits.has_one_active && queue_is_consumer(member) &&
-            (best == NULL || is_before(member, best))) {
+        if (!limits->has_one_active || !queue_is_consumer(member)) {
+            continue;
+        }
+        if (best == NULL || is_before(member, best, limits->on_crash == GROUP_CRASH_COUNT)) {
             best = member;
         }
+        if (member->role.is_active && group_member_in_flight(share) != 0) {
+            holder = member;
+        }
     }
+    bool must_wait = holder != NULL && holder != best;
+    best = must_wait ? holder : best;
     MEMBER_EACH (group, share) {
         struct member *member = member_of(share);
         bool has_changed = member->role.is_active != (member == best);
         member->role.is_active = member == best;
-        group_stand_by(group, share, best != NULL && member != best && queue_is_consumer(member));
+        group_stand_by(group, share,
+                       best != NULL && (member != best || must_wait) && queue_is_consumer(member));
         if (has_changed && member->away.noted != 0) {
             away_note(member);
         }
     }
+    return !must_wait;
 }
 
 bool queue_before_delivery(struct groups *self, struct hosted *hosted)
@@ -249,8 +261,7 @@ bool queue_before_delivery(struct groups *self, struct hosted *hosted)
         return queue == NULL;
     }
     if (!queue->has_chosen) {
-        queue->has_chosen = true;
-        choose_active(hosted->group);
+        queue->has_chosen = choose_active(hosted->group);
     }
     if (queue->is_resting) {
         wake(self, queue);

@@ -51,6 +51,27 @@ def test_lower_priorities_take_turns_at_what_the_highest_has_no_room_for(node):
             assert second.numbers(1) == [3]
 
 
+def test_a_higher_priority_displaces_the_single_consumer_of_a_quorum_queue_only(node):
+    for kind in "classic", "quorum":
+        queue = f"single.{kind}"
+        with Wire(node) as standby, Wire(node) as best, Wire(node) as wire:
+            wire.declare(queue, [0], **{"x-queue-type": kind, "x-single-active-consumer": True})
+            join(standby, queue, 0)
+            assert standby.numbers(1) == [0]
+            join(best, queue, 10)
+            wire.send(message(queue, 1))
+            if kind == "classic":
+                assert standby.numbers(1) == [1]
+                continue
+            assert wire.ready(queue) == 1
+            standby.send(Basic.Ack(1))
+            assert best.numbers(1) == [1]
+            best.send(Basic.Ack(1))
+            join(wire, queue, 20)
+            standby.send(message(queue, 2))
+            assert wire.numbers(1) == [2]
+
+
 def test_a_priority_covers_a_burst_that_is_larger_than_the_credit(node):
     # The prefetch of py-amqp is global, so an idle consumer has credit for one message.
     for queue, product, prefetch, no_ack, count in (
