@@ -330,7 +330,8 @@ static int import_file(struct import *self, struct ctl *ctl, struct buf *home)
 static int amqp_import(struct ctl *ctl)
 {
     LOCAL_BUF(home);
-    static const struct definitions_events events = {add, refuse, skips, note, remark};
+    static const struct definitions_events events = {
+        .add = add, .refuse = refuse, .skips = skips, .note = note, .remark = remark};
     struct import self = {.file = {.title = ctl->arguments[0], .events = &events, .ud = &self},
                           .ctl = ctl,
                           .out = report_list(ctl)};

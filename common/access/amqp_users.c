@@ -1,5 +1,5 @@
 /* amqp_users: see the header. Must never let a user reach a queue that it could not reach in
- * RabbitMQ. An import must never change a user that exists. */
+ * RabbitMQ. Must never change a user that exists: only the event `other_user` does that. */
 #include "common/access/amqp_users.h"
 
 #include "common/access/amqp_permission.h"
@@ -25,8 +25,9 @@ struct grant {
     struct definitions *file;
     const char *user;
     const char *vhost;
-    const json_t *item; /* NULL once the user is planned */
-    struct buf rules;   /* each with a NUL */
+    const json_t *item;   /* NULL once the user is planned */
+    struct buf rules;     /* each with a NUL */
+    json_t *by_namespace; /* in the user's first grant: the items of all its grants */
 };
 
 /* --- rules --- */
@@ -69,6 +70,10 @@ static void put_writes_to_queues(struct grant *self, const struct permission *ma
         buf_printf(&self->rules, "allow pub stream:#%c", '\0');
     } else if (publishes || (binds && has_own_exchange(self, may))) {
         permission_put_rules(&may[WRITE], "allow pub stream:", "", &self->rules);
+    } else if (binds && self->file->is_from_api) {
+        definitions_remark(
+            self->file, STR_FORMAT(400, "user '%s' may not bind queues: it could publish to them",
+                                   STR_ESCAPE(300, span_of(self->user))));
     } else if (binds) {
         definitions_refuse(self->file, part,
                            "user '%s': the right to bind queues would also let it publish to them",
@@ -141,6 +146,16 @@ static void put_guest_rules(struct buf *out, struct span namespace_, struct span
     }
 }
 
+/* Let the user belong to the vhost "/", because its clients reach their own namespace by that name. */
+static void move_home(struct grant *self, const char *namespace_)
+{
+    struct buf rules = self->rules;
+    self->rules = (struct buf){0};
+    self->vhost = "/";
+    put_guest_rules(&self->rules, span_of(namespace_), buf_span(&rules));
+    buf_release(&rules);
+}
+
 /* A user belongs to the namespace of the first vhost in which it has permissions. */
 static void collect_grants(struct definitions *file, const char *vhost, struct hash *by_user)
 {
@@ -160,25 +175,36 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
             continue;
         }
         grant = MEM_NEW(struct grant);
-        *grant = (struct grant){file, part.name, vhost, item, {0}};
+        *grant = (struct grant){.file = file, .user = part.name, .vhost = vhost, .item = item};
         put_allows(grant);
         (void) hash_put(grants, span_of(part.name), grant); /* it is new */
     }
     ITEM_EACH (item, json_object_get(file->by_vhost, vhost), "topic_permissions") {
         struct grant *grant = hash_get(grants, span_of(item_text(item, "user")));
+        struct grant alone = {.file = file, .user = item_text(item, "user"), .vhost = vhost};
         if (grant != NULL) {
             put_topic_denials(grant, item);
+        } else if (file->events->other_user != NULL && !is_left_out(file, alone.user)) {
+            put_topic_denials(&alone, item); /* the user may have permissions already */
+            buf_release(&alone.rules);
         }
     }
+    LOCAL_BUF(room);
+    const char *namespace_ = definitions_namespace(file, vhost, &room);
     HASH_EACH (struct grant, grant, grants) {
         struct grant *first = hash_get(by_user, span_of(grant->user));
+        json_t *item = json_deep_copy(grant->item);
+        (void) json_object_set_new(item, "vhost", json_string(vhost)); /* needs only memory */
         if (first == NULL) {
+            grant->by_namespace = json_pack("{so}", namespace_, item);
+            if (file->is_from_api && strcmp(namespace_, file->home) != 0) {
+                move_home(grant, namespace_);
+            }
             (void) hash_put(by_user, span_of(grant->user), grant); /* it is new */
             continue;
         }
-        LOCAL_BUF(namespace_);
-        put_guest_rules(&first->rules, span_of(definitions_namespace(file, vhost, &namespace_)),
-                        buf_span(&grant->rules));
+        (void) json_object_set_new(first->by_namespace, namespace_, item); /* needs only memory */
+        put_guest_rules(&first->rules, span_of(namespace_), buf_span(&grant->rules));
         buf_release(&grant->rules);
         mem_free(grant);
     }
@@ -338,6 +364,17 @@ static void plan_user(struct definitions *file, struct users *users, const json_
     explicit_bzero(&room, sizeof(room));
 }
 
+static bool is_for_caller(struct definitions *file, const struct users *users, const char *login,
+                          const struct grant *grant)
+{
+    LOCAL_BUF(name);
+    if (file->events->other_user == NULL || is_left_out(file, login)) {
+        return false;
+    }
+    return grant == NULL || (amqp_user_put_name(users, login, &name) == NULL &&
+                             users_find(users, buf_span(&name)) != NULL);
+}
+
 int import_plan_users(struct definitions *file, int (*fetch)(void *ud, struct users *users))
 {
     struct hash *grants = hash_new();
@@ -355,22 +392,30 @@ int import_plan_users(struct definitions *file, int (*fetch)(void *ud, struct us
         struct grant *grant = hash_get(grants, span_of(part.name));
         if (grant != NULL && grant->item == NULL) {
             definitions_refuse(file, part, "user '%s' comes twice", part.name);
+        } else if (is_for_caller(file, users, part.name, grant)) {
+            file->events->other_user(file->ud, item, grant != NULL ? grant->by_namespace : NULL);
         } else if (grant != NULL) {
             plan_user(file, users, item, grant);
-            grant->item = NULL;
         } else if (!definitions_skip(file, part)) {
             const char *why =
                 is_left_out(file, part.name) ? "local programs need no login" : "it has no vhost";
             definitions_remark(file, STR_FORMAT(400, "user '%s' is left out: %s",
                                                 STR_ESCAPE(300, span_of(part.name)), why));
         }
+        if (grant != NULL) {
+            grant->item = NULL;
+        }
     }
     HASH_EACH (struct grant, grant, grants) {
-        if (result == 0 && grant->item != NULL) {
+        if (result == 0 && grant->item != NULL && is_for_caller(file, users, grant->user, grant)) {
+            json_auto_t *item = json_pack("{ss}", "name", grant->user);
+            file->events->other_user(file->ud, item, grant->by_namespace);
+        } else if (result == 0 && grant->item != NULL) {
             definitions_refuse(file, (struct part){"user", grant->user, NULL},
                                "user '%s' has permissions, but is not in \"users\"", grant->user);
         }
         buf_release(&grant->rules);
+        json_decref(grant->by_namespace);
     }
     hash_destroy_all(&grants);
     users_destroy(&users);
@@ -481,10 +526,14 @@ json_t *amqp_user_permission(const Railgun__User *user, struct span namespace_)
     return item;
 }
 
-void amqp_user_put_rules(struct definitions *file, const Railgun__User *user,
-                         struct span namespace_, const json_t *item, struct buf *rules)
+/* Append the rules for a checked item with `configure`, `write` and `read`. */
+static void put_rules(struct definitions *file, const Railgun__User *user, struct span namespace_,
+                      const json_t *item, struct buf *rules)
 {
-    struct grant grant = {file, amqp_user_login(user), "", item, {0}};
+    struct grant grant = {.file = file,
+                          .user = amqp_user_login(user),
+                          .vhost = item_text(item, "vhost"),
+                          .item = item};
     put_allows(&grant);
     if (span_is(namespace_, user->namespace_)) {
         buf_append(rules, buf_span(&grant.rules));
@@ -494,13 +543,28 @@ void amqp_user_put_rules(struct definitions *file, const Railgun__User *user,
     buf_release(&grant.rules);
 }
 
-void amqp_user_put_other_rules(const Railgun__User *user, struct span namespace_, struct buf *rules)
+static bool is_replaced(const struct rule *rule, const json_t *permissions)
+{
+    LOCAL_BUF(namespace_);
+    buf_set(&namespace_, rule->namespace_);
+    return is_of_vhost(rule, rule->namespace_) &&
+           json_object_get(permissions, buf_text(&namespace_)) != NULL;
+}
+
+void amqp_user_put_rules(struct definitions *file, const Railgun__User *user, json_t *permissions,
+                         struct buf *rules)
 {
     for (size_t i = 0; i < user->n_rules; i++) {
         struct rule rule;
-        if (read_allow(user, i, &rule) && !is_of_vhost(&rule, namespace_)) {
+        if (read_allow(user, i, &rule) && !is_replaced(&rule, permissions)) {
             buf_printf(rules, "%s%c", user->rules[i], '\0');
         }
+    }
+    const char *namespace_ = NULL;
+    json_t *item = NULL;
+    json_object_foreach(permissions, namespace_, item)
+    {
+        put_rules(file, user, span_of(namespace_), item, rules);
     }
 }
 
@@ -514,7 +578,7 @@ static void ignore_refusal(void *ud, struct part part, const char *reason)
 bool amqp_user_is_importable(const Railgun__User *user)
 {
     static const struct definitions_events events = {.refuse = ignore_refusal};
-    struct definitions file = {.events = &events};
+    struct definitions file = {.events = &events, .is_from_api = true};
     LOCAL_BUF(namespaces);
     LOCAL_BUF(list);
     char *rules[RULES_MAX + 1];
@@ -522,7 +586,7 @@ bool amqp_user_is_importable(const Railgun__User *user)
     for (struct span rest = buf_span(&namespaces); rest.size != 0;) {
         struct span namespace_ = str_take(&rest, '\n');
         json_t *item = amqp_user_permission(user, namespace_);
-        amqp_user_put_rules(&file, user, namespace_, item, &list);
+        put_rules(&file, user, namespace_, item, &list);
         json_decref(item);
     }
     return amqp_user_is_plain(user) && file.refusals == 0 &&

@@ -32,11 +32,9 @@ void amqp_user_put_namespaces(const Railgun__User *user, struct buf *out);
 bool amqp_user_has_rights(const Railgun__User *user, struct span namespace_);
 /* Return these rights as `configure`, `write` and `read`, without regard to deny rules. */
 json_t *amqp_user_permission(const Railgun__User *user, struct span namespace_);
-/* The reverse: append the rules for a checked item with these three fields. */
-void amqp_user_put_rules(struct definitions *file, const Railgun__User *user,
-                         struct span namespace_, const json_t *item, struct buf *rules);
-/* Append the user's allow rules, except those for the queues and exchanges of this namespace. */
-void amqp_user_put_other_rules(const Railgun__User *user, struct span namespace_,
-                               struct buf *rules);
+/* The reverse: append all allow rules that the user has after a change. `permissions` has a checked
+ * item with these three fields for each namespace that changes. It may be NULL. */
+void amqp_user_put_rules(struct definitions *file, const Railgun__User *user, json_t *permissions,
+                         struct buf *rules);
 
 #endif

@@ -4,8 +4,12 @@
 #include <inttypes.h>
 
 #include "common/base/label.h"
+#include "common/base/minmax.h"
+#include "common/base/text.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_text.h"
+
+enum { OTHERS_BYTES_MAX = 1024 };
 
 /* --- arguments --- */
 
@@ -64,6 +68,24 @@ static void put_line(struct buf *gateway, const char *name, struct span value)
     }
 }
 
+/* Tools such as Terraform replace a queue whose arguments do not read back as they were given. */
+static void put_other_arguments(struct buf *kept, struct span table, const char *names)
+{
+    LOCAL_BUF(others);
+    LOCAL_BUF(text);
+    struct amqp_value value;
+    for (struct span rest = table, name;
+         others.size <= OTHERS_BYTES_MAX && amqp_table_next(&rest, &name, &value);) {
+        if (!text_is_among(name, names)) {
+            amqp_put_field(&others, name, value);
+        }
+    }
+    amqp_text_put_table(&text, buf_span(&others));
+    if (max_u64(others.size, text.size) <= OTHERS_BYTES_MAX) {
+        buf_append(kept, buf_span(&others));
+    }
+}
+
 static void put_table(struct buf *gateway, struct span table, const char *names, bool is_policy)
 {
     LOCAL_BUF(kept);
@@ -75,6 +97,9 @@ static void put_table(struct buf *gateway, struct span table, const char *names,
         if (value.type != 0) {
             amqp_put_field(&kept, name, value);
         }
+    }
+    if (!is_policy) {
+        put_other_arguments(&kept, table, names);
     }
     amqp_text_put_table(&text, buf_span(&kept));
     put_line(gateway, is_policy ? "defaults" : "arguments", buf_span(&text));

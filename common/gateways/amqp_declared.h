@@ -29,8 +29,8 @@ struct amqp_declared {
 
 /* The result borrows from `gateway`, and from `room`, whose content is replaced. */
 struct amqp_declared amqp_declared_read(struct span native, struct span gateway, struct buf *room);
-/* Append the text of `gateway`. Of the arguments and the policy it keeps only what `names` has,
- * which are separated by spaces. */
+/* Append the text of `gateway`. Of the policy it keeps only what `names` has, which are separated
+ * by spaces. Arguments with other names are kept if they have at most 1 KiB together. */
 void amqp_declared_put(struct buf *gateway, const struct amqp_declared *self, const char *names);
 
 struct amqp_value amqp_declared_argument(const struct amqp_declared *self, const char *name);

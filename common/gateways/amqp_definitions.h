@@ -28,14 +28,20 @@ struct definitions_events {
     bool (*skips)(void *ud, struct part part);
     void (*note)(void *ud, struct part part, enum import_action action);
     void (*remark)(void *ud, const char *text); /* something harmless is left out */
+    /* Plan an item of "users" that exists already, or has no vhost. `permissions` has its items by
+     * namespace, or is NULL. Without this event, such a user is neither changed nor created. */
+    void (*other_user)(void *ud, const json_t *item, json_t *permissions);
 };
 
-/* The caller sets the first four members. */
+/* The caller sets the first five members. */
 struct definitions {
     const char *title; /* for errors, such as the file's path */
     const char *home;  /* the namespace of the vhost "/" */
     const struct definitions_events *events;
     void *ud;
+    /* Follow the management API, which cannot skip. New users belong to `home`. A right to bind
+     * queues that would also allow publishing is left out, instead of refused. */
+    bool is_from_api;
     json_t *root;
     /* For each vhost's name, an object like `root` with the items of that vhost. Its own entry is
      * in `vhosts`, if the file has one. */

@@ -42,12 +42,19 @@ bool amqp_exchange_implied(struct span name, struct amqp_declared *ret_exchange)
 
 static enum amqp_matching matching_of(struct span type)
 {
-    return span_is(type, "direct")              ? AMQP_BY_KEY
-           : span_is(type, "fanout")            ? AMQP_BY_FANOUT
-           : span_is(type, "topic")             ? AMQP_BY_TOPIC
-           : span_is(type, "headers")           ? AMQP_BY_HEADERS
-           : span_is(type, "x-consistent-hash") ? AMQP_BY_HASH
-                                                : AMQP_BY_NOTHING;
+    return span_is(type, "direct")                          ? AMQP_BY_KEY
+           : span_is(type, "fanout")                        ? AMQP_BY_FANOUT
+           : span_is(type, "topic")                         ? AMQP_BY_TOPIC
+           : span_is(type, "headers")                       ? AMQP_BY_HEADERS
+           : span_is(type, "x-consistent-hash")             ? AMQP_BY_HASH
+           : span_is(type, "x-modulus-hash")                ? AMQP_BY_KEY_HASH
+           : text_is_among(type, "x-random x-local-random") ? AMQP_BY_CHANCE
+                                                            : AMQP_BY_NOTHING;
+}
+
+bool amqp_matching_chooses_one(enum amqp_matching matching)
+{
+    return matching >= AMQP_BY_HASH;
 }
 
 bool amqp_exchange_delays(const struct amqp_declared *self)
@@ -71,8 +78,7 @@ bool amqp_exchange_check_type(struct span type, struct buf *problem)
     if (matching_of(type) != AMQP_BY_NOTHING || span_is(type, DELAYING)) {
         return true;
     }
-    bool is_known = text_is_among(type, "x-local-random x-random x-modulus-hash "
-                                        "x-recent-history x-jms-topic x-federation-upstream");
+    bool is_known = text_is_among(type, "x-recent-history x-jms-topic x-federation-upstream");
     buf_append_text(problem, is_known ? "" : type.size == 0 ? "invalid " : "unknown ");
     buf_append_text(problem, "exchange type '");
     buf_append(problem, type);

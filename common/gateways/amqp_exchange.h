@@ -11,7 +11,10 @@ enum amqp_matching {
     AMQP_BY_FANOUT,
     AMQP_BY_TOPIC,
     AMQP_BY_HEADERS,
-    AMQP_BY_HASH, /* see amqp_hash.h */
+    /* The rest choose one destination for a message: see amqp_hash.h. They need level 7. */
+    AMQP_BY_HASH,
+    AMQP_BY_KEY_HASH, /* all destinations have the same weight */
+    AMQP_BY_CHANCE,
 };
 
 /* Returns false if the ExchangeSpec is none of AMQP. For `room`, see amqp_declared_read. */
@@ -22,6 +25,7 @@ bool amqp_exchange_read(struct span native, struct span spec, struct buf *room,
 bool amqp_exchange_implied(struct span name, struct amqp_declared *ret_exchange);
 
 enum amqp_matching amqp_exchange_matching(const struct amqp_declared *self);
+bool amqp_matching_chooses_one(enum amqp_matching matching);
 /* Is it an x-delayed-message exchange? That needs the relay's stream (amqp_queue.h). */
 bool amqp_exchange_delays(const struct amqp_declared *self);
 /* The client's name of its alternate exchange; `data` is NULL if it has none. */

@@ -2,7 +2,6 @@
  * runs. */
 #include "common/gateways/amqp_import.h"
 
-#include "common/base/label.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -37,7 +36,7 @@ struct thing {
 struct import_vhost {
     struct definitions *file;
     struct import_store store;
-    const char *removed_policy;
+    const struct amqp_policy *removed_policy;
     bool has_begun;
     const char *name;
     const json_t *items;
@@ -117,6 +116,18 @@ static struct amqp_declared declared_in_file(const struct import_vhost *self,
     };
 }
 
+/* If the store fails, the later step for this exchange reports that. */
+static void read_stored_exchange(const struct import_vhost *self, struct thing *thing,
+                                 struct buf *room, struct amqp_declared *ret_exchange)
+{
+    if (!thing->is_source) { /* it has the first binding */
+        (void) self->store.find(self->store.ud, RAILGUN__KIND__KIND_EXCHANGE,
+                                buf_text(&thing->native), &thing->spec, &thing->version);
+    }
+    (void) amqp_exchange_read(buf_span(&thing->native), buf_span(&thing->spec), room,
+                              ret_exchange); /* else it has no type */
+}
+
 static void collect_binding(struct import_vhost *self, const json_t *item)
 {
     LOCAL_BUF(arguments);
@@ -135,6 +146,9 @@ static void collect_binding(struct import_vhost *self, const json_t *item)
     struct thing *destination = thing_named(self, is_exchange, to.name);
     struct amqp_declared exchange = declared_in_file(self, source, &room);
     (void) amqp_exchange_implied(binding.source, &exchange); /* the file lacks amq.match */
+    if (exchange.type.size == 0) {
+        read_stored_exchange(self, source, &room, &exchange);
+    }
     if (!amqp_exchange_check_binding(&exchange, &binding, &problem)) {
         definitions_refuse(self->file, to, "a binding of '%s': %s", to.name, buf_text(&problem));
     }
@@ -156,15 +170,6 @@ static int collect_stored(struct import_vhost *self, bool is_exchange)
         (void) thing_of(self, is_exchange, str_take(&rest, '\n')); /* it is in the list now */
     }
     return result;
-}
-
-static void refuse_parameters(struct import_vhost *self)
-{
-    ITEM_EACH (item, self->items, "parameters") {
-        const struct part part = {"parameter", item_text(item, "name"), self->name};
-        definitions_refuse(self->file, part, "the %s '%s'" AMQP_UNSUPPORTED,
-                           item_text(item, "component"), part.name);
-    }
 }
 
 /* --- requests --- */
@@ -194,16 +199,18 @@ static void batch_end(struct import_vhost *self)
     self->batch_has_relay = false;
 }
 
-static void plan_policy(struct import_vhost *self, const json_t *item)
+/* A part of the kind "parameter" is an operator policy. */
+static void plan_policy(struct import_vhost *self, struct part part, const json_t *item)
 {
     LOCAL_BUF(definition);
     LOCAL_BUF(text);
-    const struct part part = {"policy", item_text(item, "name"), self->name};
     const char *apply_to = item_text(item, "apply-to");
-    const struct amqp_policy policy = {span_of(part.name), span_of(item_text(item, "pattern")),
+    const struct amqp_policy policy = {span_of(part.name),
+                                       span_of(item_text(item, "pattern")),
                                        span_of(apply_to[0] != '\0' ? apply_to : "all"),
                                        json_integer_value(json_object_get(item, "priority")),
-                                       item_table(item, "definition", &definition)};
+                                       item_table(item, "definition", &definition),
+                                       strcmp(part.kind, "parameter") == 0};
     if (definitions_skip(self->file, part) || !amqp_policy_check(&policy, &text)) {
         definitions_refuse(self->file, part, "policy '%s': %s", part.name, buf_text(&text));
         return;
@@ -225,6 +232,38 @@ static void plan_policy(struct import_vhost *self, const json_t *item)
     buf_set(&self->policies, buf_span(&text));
 }
 
+/* RabbitMQ exports the definition of an operator policy as a list of pairs. */
+static json_t *with_definition_as_object(const json_t *policy)
+{
+    json_t *copy = json_deep_copy(policy);
+    json_auto_t *definition = json_object();
+    ITEM_EACH (pair, policy, "definition") {
+        if (json_object_set(definition, json_string_value(json_array_get(pair, 0)),
+                            json_array_get(pair, 1)) != 0) {
+            return copy; /* the check of its fields refuses it */
+        }
+    }
+    if (json_object_size(definition) != 0) {
+        (void) json_object_set(copy, "definition", definition); /* needs only memory */
+    }
+    return copy;
+}
+
+static void plan_parameter(struct import_vhost *self, const json_t *item)
+{
+    LOCAL_BUF(problem);
+    const struct part part = {"parameter", item_text(item, "name"), self->name};
+    const char *component = item_text(item, "component");
+    json_auto_t *policy = with_definition_as_object(json_object_get(item, "value"));
+    if (strcmp(component, "operator_policy") != 0) {
+        definitions_refuse(self->file, part, "the %s '%s'" AMQP_UNSUPPORTED, component, part.name);
+    } else if (!item_check(policy, "pattern definition", "apply-to priority", &problem)) {
+        definitions_refuse(self->file, part, "policy '%s': %s", part.name, buf_text(&problem));
+    } else {
+        plan_policy(self, part, policy);
+    }
+}
+
 static void plan_default_type(struct import_vhost *self, const json_t *item)
 {
     LOCAL_BUF(text);
@@ -232,6 +271,7 @@ static void plan_default_type(struct import_vhost *self, const json_t *item)
     const char *type = item_text(
         json_object_get(item, part.name) != NULL ? item : json_object_get(item, "metadata"),
         part.name);
+    type = type[0] != '\0' ? type : item_text(item, "defaultqueuetype"); /* RabbitMQ takes both */
     bool is_quorum = text_is_among(span_of(type), "quorum rabbit_quorum_queue");
     if (type[0] == '\0' || strcmp(type, "undefined") == 0) {
         return;
@@ -267,13 +307,16 @@ static int plan_policies(struct import_vhost *self)
         batch_need_relay(self);
     }
     if (self->removed_policy != NULL) {
-        amqp_policy_remove(&self->policies, span_of(self->removed_policy));
+        amqp_policy_remove(&self->policies, self->removed_policy);
     }
     ITEM_EACH (item, self->items, "vhosts") {
         plan_default_type(self, item);
     }
     ITEM_EACH (item, self->items, "policies") {
-        plan_policy(self, item);
+        plan_policy(self, (struct part){"policy", item_text(item, "name"), self->name}, item);
+    }
+    ITEM_EACH (item, self->items, "parameters") {
+        plan_parameter(self, item);
     }
     if (!span_equal(stored, buf_span(&self->policies))) {
         batch_need_relay(self);
@@ -363,6 +406,23 @@ static int put_queue(struct import_vhost *self, struct thing *thing,
 
 /* --- one thing --- */
 
+/* A queue without a type gets the vhost's default, unless it is stored as a classic queue. */
+static struct amqp_declared with_default_type(const struct import_vhost *self,
+                                              const struct thing *thing,
+                                              const struct amqp_declared *stored, struct buf *room)
+{
+    LOCAL_BUF(arguments);
+    struct amqp_declared wanted = declared_in_file(self, thing, room);
+    if (!thing->is_exchange && item_text(thing->item, "type")[0] == '\0' &&
+        (stored == NULL || amqp_queue_is_quorum(stored))) {
+        buf_set(&arguments, wanted.arguments);
+        wanted.arguments = buf_span(&arguments);
+        amqp_default_type_apply(buf_span(&self->policies), &wanted, room);
+        wanted.arguments = buf_span(room);
+    }
+    return wanted;
+}
+
 /* Find what it is to be, without its policy. Returns false if it is nothing of AMQP's. */
 static bool settle(const struct import_vhost *self, struct thing *thing, struct buf *room,
                    struct amqp_declared *ret_declared, struct buf *problem)
@@ -386,15 +446,16 @@ static bool settle(const struct import_vhost *self, struct thing *thing, struct 
         }
         return exists;
     }
-    const struct amqp_declared wanted = declared_in_file(self, thing, &arguments);
     if (is_other_stream || ret_declared->owner.size != 0) {
         buf_append_text(problem, "another stream, or an exclusive queue, has this name");
     } else if (exists) {
+        const struct amqp_declared wanted =
+            with_default_type(self, thing, ret_declared, &arguments);
         (void) (thing->is_exchange ? amqp_exchange_agrees : amqp_queue_agrees)(
             &wanted, ret_declared, problem); /* `problem` tells */
     } else {
         buf_reset(room);
-        *ret_declared = declared_in_file(self, thing, room);
+        *ret_declared = with_default_type(self, thing, NULL, room);
     }
     return true;
 }
@@ -406,6 +467,9 @@ static void put_bindings(const struct thing *thing, struct buf *spec, struct buf
     LOCAL_BUF(lines);
     struct span stored = thing->is_exchange ? exchange_spec_view(buf_span(&thing->spec)).bindings
                                             : stream_spec_view(buf_span(&thing->spec)).bindings;
+    if (thing->lines.size == 0) {
+        return;
+    }
     buf_set(&lines, stored);
     if (!amqp_bindings_add(&lines, buf_span(&thing->lines))) {
         return;
@@ -498,6 +562,7 @@ static void thing_free(struct thing *thing)
 static int plan_first_thing(struct import_vhost *self)
 {
     struct thing *thing = LIST_PEEK(&self->things, struct thing, link);
+    buf_reset(&thing->spec);
     int result = self->store.find(self->store.ud,
                                   thing->is_exchange ? RAILGUN__KIND__KIND_EXCHANGE
                                                      : RAILGUN__KIND__KIND_STREAM,
@@ -512,15 +577,17 @@ static int plan_first_thing(struct import_vhost *self)
 /* Plan the policies, and collect all things that may change. */
 static int plan_beginning(struct import_vhost *self)
 {
-    refuse_parameters(self);
     collect_declared(self, false); /* first, so that no exchange lacks its queues for a moment */
     collect_declared(self, true);
     ITEM_EACH (item, self->items, "bindings") {
         collect_binding(self, item);
     }
     int result = plan_policies(self);
-    if (result != 0 || (self->removed_policy == NULL &&
-                        label_of(buf_span(&self->policies), "amqp.policy").size == 0)) {
+    LOCAL_BUF(room);
+    struct span policies = buf_span(&self->policies);
+    struct amqp_policy first;
+    if (result != 0 ||
+        (self->removed_policy == NULL && !amqp_policy_next(&policies, &room, &first))) {
         return result;
     }
     result = collect_stored(self, false);
@@ -528,7 +595,8 @@ static int plan_beginning(struct import_vhost *self)
 }
 
 struct import_vhost *import_vhost_new(struct definitions *file, const char *name,
-                                      struct import_store store, const char *removed_policy)
+                                      struct import_store store,
+                                      const struct amqp_policy *removed_policy)
 {
     struct import_vhost *self = MEM_NEW(struct import_vhost);
     *self = (struct import_vhost){.file = file,

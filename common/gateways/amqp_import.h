@@ -5,6 +5,7 @@
 #define COMMON_GATEWAYS_AMQP_IMPORT_H
 
 #include "common/gateways/amqp_definitions.h"
+#include "common/gateways/amqp_policy.h"
 
 /* What the vhost's namespace has now. `kind` is a Kind of client.proto, and all names are native
  * ones. The functions return 0, or any other number, which ends the plan. */
@@ -21,7 +22,8 @@ struct import_store {
 /* `name` is a member of file->by_vhost. `removed_policy` names a policy to delete, or is NULL.
  * All arguments are borrowed. */
 struct import_vhost *import_vhost_new(struct definitions *file, const char *name,
-                                      struct import_store store, const char *removed_policy);
+                                      struct import_store store,
+                                      const struct amqp_policy *removed_policy);
 /* Plan the policies, or one more queue or exchange. Returns 0, or a result of the store. */
 int import_vhost_step(struct import_vhost *self);
 bool import_vhost_is_planned(const struct import_vhost *self);

@@ -12,7 +12,6 @@
 #include "common/gateways/amqp_queue.h"
 #include "common/gateways/amqp_text.h"
 
-#define LINE_START   "amqp.policy="
 #define DEFAULT_TYPE "amqp.queue_type"
 
 #define NUMBER_KEYS                                                                                \
@@ -25,7 +24,16 @@
     "max-in-memory-length max-in-memory-bytes target-group-size initial-cluster-size max-age "     \
     "stream-max-segment-size-bytes stream-filter-size-bytes"
 
+#define ONLY_FOR_STREAMS "max-age stream-max-segment-size-bytes initial-cluster-size"
+#define NOT_FOR_QUORUM   ONLY_FOR_STREAMS " queue-mode queue-master-locator ha-mode"
+#define NOT_FOR_CLASSIC                                                                            \
+    ONLY_FOR_STREAMS " delivery-limit dead-letter-strategy max-in-memory-length "                  \
+                     "max-in-memory-bytes target-group-size"
+#define OPERATORS_KEYS "expires message-ttl max-length max-length-bytes delivery-limit overflow"
+
 enum { STEPS_MAX = 200000 };
+
+static const char *const LABELS[] = {"amqp.policy", "amqp.operator_policy"}; /* by is_operators */
 
 /* --- patterns --- */
 
@@ -101,6 +109,10 @@ bool amqp_policy_check(const struct amqp_policy *self, struct buf *problem)
     }
     for (struct span rest = self->definition, key; amqp_table_next(&rest, &key, &value);) {
         const char *reason = key_problem(key, value);
+        if (self->is_operators && text_is_among(key, NUMBER_KEYS " " TEXT_KEYS) &&
+            !text_is_among(key, OPERATORS_KEYS)) {
+            reason = " is no key of an operator policy";
+        }
         if (reason != NULL) {
             buf_printf(problem, "%s%s", STR_ESCAPE(64, key), reason);
             return false;
@@ -114,19 +126,19 @@ bool amqp_policy_check(const struct amqp_policy *self, struct buf *problem)
 /* Append what follows the name. */
 static void put_rest(struct buf *line, const struct amqp_policy *self)
 {
-    LOCAL_BUF(obeyed);
+    LOCAL_BUF(kept);
     struct amqp_value value;
     uint8_t room[8];
     for (struct span rest = self->definition, key; amqp_table_next(&rest, &key, &value);) {
-        if (text_is_among(key, NUMBER_KEYS " " TEXT_KEYS)) {
-            amqp_put_field(&obeyed, key, amqp_value_plain(value, room));
+        if (text_is_among(key, NUMBER_KEYS " " TEXT_KEYS " " HINT_KEYS " ha-mode")) {
+            amqp_put_field(&kept, key, amqp_value_plain(value, room));
         }
     }
     amqp_text_put_word(line, self->pattern);
     buf_append_byte(line, ' ');
     amqp_text_put_word(line, self->apply_to);
-    buf_printf(line, " %" PRId64 "%s", self->priority, obeyed.size != 0 ? " " : "");
-    amqp_text_put_table(line, buf_span(&obeyed));
+    buf_printf(line, " %" PRId64 "%s", self->priority, kept.size != 0 ? " " : "");
+    amqp_text_put_table(line, buf_span(&kept));
 }
 
 void amqp_policy_set(struct buf *gateway, const struct amqp_policy *self)
@@ -134,7 +146,7 @@ void amqp_policy_set(struct buf *gateway, const struct amqp_policy *self)
     LOCAL_BUF(line);
     LOCAL_BUF(all);
     bool is_placed = false;
-    buf_append_text(&line, LINE_START);
+    buf_printf(&line, "%s=", LABELS[self->is_operators]);
     amqp_text_put_word(&line, self->name);
     buf_append_byte(&line, ' ');
     size_t start_size = line.size;
@@ -155,8 +167,9 @@ bool amqp_policy_next(struct span *gateway, struct buf *room, struct amqp_policy
     for (struct span label, line; label_next(gateway, &label, &line);) {
         size_t ends[WORDS];
         size_t count = 0;
+        bool is_operators = span_is(label, LABELS[true]);
         buf_reset(room);
-        while (count < WORDS && span_is(label, "amqp.policy") &&
+        while (count < WORDS && span_is(label, LABELS[is_operators]) &&
                amqp_text_take_word(&line, room) == NULL) {
             ends[count++] = room->size;
         }
@@ -170,13 +183,19 @@ bool amqp_policy_next(struct span *gateway, struct buf *room, struct amqp_policy
             .pattern = span_after(span_make(room->data, ends[PATTERN]), ends[NAME]),
             .apply_to = span_after(span_make(room->data, ends[APPLY_TO]), ends[PATTERN]),
             .priority = priority,
-            .definition = span_after(buf_span(room), ends[PRIORITY])};
+            .definition = span_after(buf_span(room), ends[PRIORITY]),
+            .is_operators = is_operators};
         return true;
     }
     return false;
 }
 
-void amqp_policy_remove(struct buf *gateway, struct span name)
+bool amqp_policy_is_same(const struct amqp_policy *self, const struct amqp_policy *other)
+{
+    return self->is_operators == other->is_operators && span_equal(self->name, other->name);
+}
+
+void amqp_policy_remove(struct buf *gateway, const struct amqp_policy *self)
 {
     LOCAL_BUF(kept);
     LOCAL_BUF(room);
@@ -184,7 +203,7 @@ void amqp_policy_remove(struct buf *gateway, struct span name)
         const struct span line = str_take(&rest, '\n');
         struct span unread = line;
         struct amqp_policy policy;
-        if (!amqp_policy_next(&unread, &room, &policy) || !span_equal(policy.name, name)) {
+        if (!amqp_policy_next(&unread, &room, &policy) || !amqp_policy_is_same(&policy, self)) {
             buf_append_text(&kept, kept.size != 0 ? "\n" : "");
             buf_append(&kept, line);
         }
@@ -192,22 +211,32 @@ void amqp_policy_remove(struct buf *gateway, struct span name)
     buf_set(gateway, buf_span(&kept));
 }
 
-static bool applies(struct span apply_to, const struct amqp_declared *object)
+/* As in RabbitMQ, a queue ignores the whole policy if its type lacks one of the keys. */
+static bool applies(const struct amqp_policy *self, const struct amqp_declared *object)
 {
-    return text_is_among(apply_to, object->is_exchange            ? "all exchanges"
-                                   : amqp_queue_is_quorum(object) ? "all queues quorum_queues"
-                                                                  : "all queues classic_queues");
+    bool is_quorum = amqp_queue_is_quorum(object);
+    struct amqp_value value;
+    if (object->is_exchange) {
+        return text_is_among(self->apply_to, "all exchanges");
+    }
+    for (struct span rest = self->definition, key; amqp_table_next(&rest, &key, &value);) {
+        if (text_is_among(key, is_quorum ? NOT_FOR_QUORUM : NOT_FOR_CLASSIC)) {
+            return false;
+        }
+    }
+    return text_is_among(self->apply_to,
+                         is_quorum ? "all queues quorum_queues" : "all queues classic_queues");
 }
 
 struct amqp_policy amqp_policy_of(struct span gateway, const struct amqp_declared *object,
-                                  struct buf *room)
+                                  bool is_operators, struct buf *room)
 {
     struct span best = span_of(""); /* the text whose first policy is the best one */
     int64_t best_priority = INT64_MIN;
     struct amqp_policy policy;
     for (struct span from = gateway; amqp_policy_next(&gateway, room, &policy); from = gateway) {
-        if (policy.priority > best_priority && applies(policy.apply_to, object) &&
-            matches(policy.pattern, object->name)) {
+        if (policy.is_operators == is_operators && policy.priority > best_priority &&
+            applies(&policy, object) && matches(policy.pattern, object->name)) {
             best = from;
             best_priority = policy.priority;
         }
@@ -215,10 +244,34 @@ struct amqp_policy amqp_policy_of(struct span gateway, const struct amqp_declare
     return amqp_policy_next(&best, room, &policy) ? policy : (struct amqp_policy){0};
 }
 
+/* The lower number wins, and a negative delivery limit is none. Of texts, the operator's wins. */
+static struct amqp_value stricter(struct amqp_value operators, struct amqp_value usual)
+{
+    int64_t limit;
+    int64_t other;
+    bool is_lower = amqp_value_integer(operators, &limit) && amqp_value_integer(usual, &other) &&
+                    (uint64_t) other < (uint64_t) limit;
+    return is_lower ? usual : operators;
+}
+
 struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
                              struct buf *room)
 {
-    return amqp_policy_of(gateway, object, room).definition;
+    LOCAL_BUF(usual_room);
+    LOCAL_BUF(limits_room);
+    struct span usual = amqp_policy_of(gateway, object, false, &usual_room).definition;
+    struct span limits = amqp_policy_of(gateway, object, true, &limits_room).definition;
+    struct amqp_value value;
+    buf_reset(room);
+    for (struct span rest = usual, key; amqp_table_next(&rest, &key, &value);) {
+        if (amqp_table_find(limits, key).type == 0) {
+            amqp_put_field(room, key, value);
+        }
+    }
+    for (struct span rest = limits, key; amqp_table_next(&rest, &key, &value);) {
+        amqp_put_field(room, key, stricter(value, amqp_table_find(usual, key)));
+    }
+    return buf_span(room);
 }
 
 /* --- the default type --- */

@@ -1,7 +1,10 @@
 /* amqp_policy: RabbitMQ's policies, as defaults for new queues and exchanges. Each is a line in the
  * field `gateway` of the relay's stream; amqp_text.h has the syntax. No I/O.
  *
- *     amqp.policy=NAME PATTERN APPLY-TO PRIORITY dead-letter-exchange=failed message-ttl=60000 */
+ *     amqp.policy=NAME PATTERN APPLY-TO PRIORITY dead-letter-exchange=failed message-ttl=60000
+ *
+ * An operator policy's line begins with `amqp.operator_policy=`. The best one of each kind counts,
+ * and the operator's limits the other. */
 #ifndef COMMON_GATEWAYS_AMQP_POLICY_H
 #define COMMON_GATEWAYS_AMQP_POLICY_H
 
@@ -13,20 +16,23 @@ struct amqp_policy {
     struct span apply_to; /* all, exchanges, queues, classic_queues, quorum_queues or streams */
     int64_t priority;
     struct span definition; /* a table */
+    bool is_operators;
 };
 
 /* Can we obey it? Hints about storage and placement are ignored. If not, append a reason. */
 bool amqp_policy_check(const struct amqp_policy *self, struct buf *problem);
 /* Add a checked policy to that text, or replace the one of its name. */
 void amqp_policy_set(struct buf *gateway, const struct amqp_policy *self);
-void amqp_policy_remove(struct buf *gateway, struct span name);
+/* These two look only at the name and the kind. */
+bool amqp_policy_is_same(const struct amqp_policy *self, const struct amqp_policy *other);
+void amqp_policy_remove(struct buf *gateway, const struct amqp_policy *self);
 /* Read the next policy of that text. The result borrows from `room`, whose content is replaced. */
 bool amqp_policy_next(struct span *gateway, struct buf *room, struct amqp_policy *ret_policy);
-/* Find the matching policy with the highest priority; its name is empty if there is none. The
- * result borrows from `room`, whose content is replaced. */
+/* Find the matching policy of this kind with the highest priority; its name is empty if there is
+ * none. The result borrows from `room`, whose content is replaced. */
 struct amqp_policy amqp_policy_of(struct span gateway, const struct amqp_declared *object,
-                                  struct buf *room);
-/* The same, but returns only the definition, for `object->policy`. */
+                                  bool is_operators, struct buf *room);
+/* Merge the definitions of both kinds, for `object->policy`. For `room`, see above. */
 struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
                              struct buf *room);
 

@@ -179,8 +179,9 @@ static bool ends_word(uint8_t byte)
 void amqp_text_put_word(struct buf *out, struct span word)
 {
     struct span rest = word;
-    while (rest.size != 0 && !ends_word(rest.data[0]) && words_plain_size(rest) != 0) {
-        rest = span_after(rest, words_plain_size(rest));
+    for (size_t size = 1; size != 0 && rest.size != 0 && !ends_word(rest.data[0]);) {
+        size = rest.data[0] < 0x7f ? 1 : words_plain_size(rest); /* the call is slow for ASCII */
+        rest = span_after(rest, size);
     }
     if (word.size == 0 || rest.size != 0) {
         put_quoted(out, word);

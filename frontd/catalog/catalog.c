@@ -347,12 +347,16 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     uint8_t *old = stream->bytes;
     size_t group_count = stream->view.group_count;
     message = lines.size != 0 ? put_without_bindings(&shorter, &view) : message;
-    line_set_destroy(&stream->view.bindings);
+    struct line_set *bindings = stream->view.bindings;
+    if (!keeps_bindings) {
+        line_set_destroy(&bindings);
+        bindings = lines.size != 0 ? line_set_new(lines) : NULL;
+    }
     stream->bytes = entry_own(message, path, &stream->path);
     /* cannot fail: the same bytes were read above */
     (void) stream_entry_read(span_make(stream->bytes, message.size), &stream->view);
     stream->view.group_count = group_count;
-    stream->view.bindings = lines.size != 0 ? line_set_new(lines) : NULL;
+    stream->view.bindings = bindings;
     stream->generation = self->generation;
     mem_free(old);
     stream_name(self, stream);

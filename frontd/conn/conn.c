@@ -264,6 +264,14 @@ void conn_hold_end(struct conn *self, bool is_held)
     }
 }
 
+void conn_dismiss(struct conn *self, const char *detail)
+{
+    if (self->protocol == NULL || self->protocol->on_dismiss == NULL || !conn_takes_frames(self) ||
+        !self->protocol->on_dismiss(self->protocol_ud, detail)) {
+        conn_fail(self, ERR_GOING_AWAY, detail);
+    }
+}
+
 void conn_fail(struct conn *self, int error, const char *detail)
 {
     if (!conn_takes_frames(self)) {

@@ -71,6 +71,8 @@ struct conn_protocol {
     void (*on_closed)(void *ud);
     /* After conn_break, the protocol itself limits how long the connection stays. */
     bool outlives_peer;
+    /* Begin an orderly close, for conn_dismiss. Returns false if it cannot. May be NULL. */
+    bool (*on_dismiss)(void *ud, const char *detail);
 };
 
 /* Settings shared by all connections. */
@@ -193,6 +195,8 @@ bool conn_ping(struct conn *self);
 
 /* Send an Error for the whole connection, then close it. Does nothing if it is closing already. */
 void conn_fail(struct conn *self, int error, const char *detail);
+/* Like conn_fail with GOING_AWAY, but the protocol may first finish what the client has begun. */
+void conn_dismiss(struct conn *self, const char *detail);
 /* Keep the connection open after the peer has ended its side, while frames from it are still being
  * processed. When `is_held` is false again, the connection finishes. */
 void conn_hold_end(struct conn *self, bool is_held);

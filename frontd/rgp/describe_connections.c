@@ -52,7 +52,7 @@ static void search_visit(void *ud, struct conn *conn)
         if (span_is(self->ask.text, id)) {
             self->count++;
             audit_refusal(session, "connection ended", NULL, "an operator has closed it");
-            conn_fail(conn, ERR_GOING_AWAY, "an operator has closed the connection");
+            conn_dismiss(conn, "an operator has closed the connection");
         }
         return;
     }
@@ -71,7 +71,10 @@ static void search_visit(void *ud, struct conn *conn)
     };
     const struct span texts[] = {info.user, info.namespace_, info.address, info.protocol,
                                  info.client};
-    bool matches = self->ask.text.size == 0;
+    const struct span exact = span_of("user=");
+    bool matches =
+        self->ask.text.size == 0 || (span_begins_with(self->ask.text, exact) &&
+                                     span_equal(span_after(self->ask.text, exact.size), info.user));
     for (size_t i = 0; !matches && i < sizeof(texts) / sizeof(texts[0]); i++) {
         matches = contains(texts[i], self->ask.text);
     }

@@ -506,7 +506,7 @@ static void auth_visit(void *ud, struct conn *conn)
     struct auth *self = ud;
     struct session *session = conn_ud(conn);
     const struct identity *who = &session->who;
-    if (who->user == NULL) {
+    if (who->user == NULL || session->changes_own_login) {
         return;
     }
     if (freshness_lacks_users(self->frontd->freshness)) {

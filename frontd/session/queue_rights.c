@@ -149,18 +149,18 @@ static int check_alternate(const struct check *self, struct span stored_spec,
     return may_publish ? 0 : deny(self, "alternate-exchange: this needs pub", target);
 }
 
-/* A frontd of release 0.5.0 would drop the messages of an x-consistent-hash exchange. */
+/* A frontd of release 0.5.0 would drop the messages of a hashing or random exchange. */
 static int check_level(const struct check *self, struct span spec)
 {
     LOCAL_BUF(room);
     struct amqp_declared exchange;
     if (catalog_has_level(self->session->frontd->catalog, CLUSTER_LEVEL_SEVEN) ||
         !amqp_exchange_read(self->name, spec, &room, &exchange) ||
-        amqp_exchange_matching(&exchange) != AMQP_BY_HASH) {
+        !amqp_matching_chooses_one(amqp_exchange_matching(&exchange))) {
         return 0;
     }
     return frame_refuse(self->session, self->view, ERR_UNSUPPORTED,
-                        "an x-consistent-hash exchange " NEEDS_UPGRADE);
+                        "a hashing or random exchange " NEEDS_UPGRADE);
 }
 
 static int check_exchange(const struct check *self, struct span spec)

@@ -115,7 +115,7 @@ static const char *why_kept(const struct groups *self, const struct group_contro
 {
     struct queue_counts_view counts = queue_counts(self);
     bool gets_more = self->stream->next_proposed != stream_stable_offset(self->stream);
-    if (ask->if_none_ready && (counts.ready != 0 || gets_more)) {
+    if (ask->if_none_ready && (counts.ready + counts.letters != 0 || gets_more)) {
         return "the queue is " PHRASE_NOT_EMPTY;
     }
     if (ask->if_no_consumers && counts.consumers != 0) {

@@ -126,9 +126,6 @@ var scenes = []scene{
 		return fmt.Sprint(status)
 	}},
 	refusal(table{"x-queue-type": "stream"}, nil),
-	refusal(nil, func(c *channel, name string) {
-		c.declareExchange(name, "x-local-random", durable, nil)
-	}),
 }
 
 // lastError declares a queue, and may use it. The result is the last operation's error.

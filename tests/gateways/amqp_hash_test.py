@@ -1,4 +1,4 @@
-"""AMQP's x-consistent-hash exchange. The unit tests of the routes check how it spreads keys."""
+"""AMQP's hashing and random exchanges. The unit tests of the routes check how keys are spread."""
 
 import tarfile
 from collections.abc import Sequence
@@ -74,6 +74,34 @@ def test_a_header_or_a_property_takes_the_place_of_the_key(node: Node) -> None:
             assert sorted(waiting(channel, queue) for queue in queues) == [0, 0, len(KEYS)]
 
 
+def test_a_modulus_hash_exchange_takes_any_binding_key(node: Node) -> None:
+    with connect(node) as connection:
+        channel = connection.channel()
+        queues = split(channel, "shards", "x-modulus-hash")
+        channel.queue_unbind(queues[0], "shards", "1")
+        channel.queue_bind(queues[0], "shards", "")
+        results = []
+        for _ in range(2):
+            for key in KEYS:
+                channel.basic_publish("shards", key, key)
+            results.append(collect(channel, queues))
+        assert results[0] == results[1]
+
+
+def test_a_random_exchange_gives_equal_messages_to_different_queues(node: Node) -> None:
+    def counts() -> list[int]:
+        return [waiting(channel, queue) for queue in queues]
+
+    with connect(node) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for kind in "x-random", "x-local-random":
+            queues = split(channel, kind, kind)
+            for _ in range(90):  # a queue stays empty in one of 10^15 runs
+                channel.basic_publish(kind, "key", "body", mandatory=True)
+            assert sum(counts()) == 90 and min(counts()) > 0
+
+
 def test_bad_arguments_and_weights_are_refused_in_the_words_of_the_plugin(node: Node) -> None:
     with connect(node) as connection:
         for arguments, words in (
@@ -101,6 +129,8 @@ def test_an_import_keeps_the_arguments_and_checks_the_weights(node: Node) -> Non
     }
     assert "must be an integer" in run_import(node, content).stderr
     actions(node, content | {"bindings": [binding("moved", "moved.0", "3")]})
+    alone = {"bindings": [binding("moved", "moved.0", "light")]}
+    assert "must be an integer" in run_import(node, alone).stderr
     shown = node.adminctl("exchange", "info", "moved")
     assert HASH in shown and "hash-header=who" in shown, shown
 

@@ -138,7 +138,7 @@ def test_nothing_changes_until_all_that_is_refused_is_skipped(node: Node) -> Non
                                "read": ".*"}],
         "queues": [{"name": "it's a log", "arguments": {"x-queue-type": "stream"}},
                    {"name": "fine"}, {"name": "native"}, {"name": "differs"}],
-        "exchanges": [{"name": "hash", "type": "x-modulus-hash"}],
+        "exchanges": [{"name": "hash", "type": "x-jms-topic"}],
         "bindings": [binding("hash", "fine"), binding("inner", "fine")],
         "policies": [{"name": "far", "pattern": "", "definition": {"federation-upstream": "x"}}],
         "parameters": [{"name": "move", "component": "shovel"}],

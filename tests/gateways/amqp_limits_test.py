@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+from amqp_monitor_test import Caller
 from amqp_wire import Wire, message
 from gateway_node import Node, main, wait_for
 from pika.spec import Basic, Channel, Confirm, Queue  # type: ignore[import]
@@ -149,6 +150,22 @@ def test_a_queue_shows_limits_and_purges_its_waiting_letters(_: Node) -> None:
             assert sorted(got) == [b"first", b"later", b"spared"]
             wait_for(lambda: json.loads(node.adminctl(*RELAY_INFO))["records"] == 0)
             assert wire.ready("dead") == 0
+
+
+def test_a_purge_includes_letters_that_the_relay_has_not_tried(_: Node) -> None:
+    with Node("--amqp-port", "0") as node, Wire(node) as wire:
+        api = Caller(node)
+        wire.declare("dead", ["first"], **{"x-max-length": 1}, **REFUSES)
+        wire.declare("jobs", range(20000), **{"x-message-ttl": 0}, **dead_to("dead"))
+        wait_for(lambda: json.loads(node.adminctl(*RELAY_INFO))["records"] == 20000)
+        wait_for(lambda: letters(node, "jobs") != 0)
+        shown = api("queues/%2F/jobs")
+        assert shown["messages"] == shown["messages_dlx"] > 0
+        api("DELETE queues/%2F/jobs?if-empty=true", 400)
+        wire.call(Queue.Purge(queue="jobs"))
+        wire.call(Queue.Purge(queue="dead"))
+        wait_for(lambda: json.loads(node.adminctl(*RELAY_INFO))["records"] == 0)
+        assert wire.ready("dead") == 0
 
 
 def test_a_purge_includes_letters_that_a_new_leader_has_not_heard_of(_: Node) -> None:

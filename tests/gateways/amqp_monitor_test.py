@@ -352,6 +352,161 @@ def test_definitions_go_out_and_come_back(node: Node) -> None:
     assert root("definitions/copy") == root("definitions/site")
 
 
+def test_definitions_change_the_users_that_exist(node: Node) -> None:
+    def of(user: str, vhost: str, read: str) -> dict[str, str]:
+        return {"user": user, "vhost": vhost, "configure": "", "write": "", "read": read}
+
+    root = root_of(node, "deploying")
+    root("PUT users/boss", 201, password="old", tags="administrator")
+    boss = Caller(node, "boss:old")
+    users = [{"name": "shop", "password": "old"}, {"name": "idle", "password": "old"}]
+    Caller(node)("POST definitions", 401, users=users)
+    boss("POST definitions", 204, users=users, vhosts=[{"name": "east"}, {"name": "west"}],
+         permissions=[of("shop", "east", "^a$"), of("shop", "west", "^a$")])
+    assert root("users/idle/permissions") == []
+    refused = boss("POST definitions", 400, users=[{"name": "boss", "tags": []}])
+    assert "another role" in refused["reason"]
+    users = [{"name": name, "password": "new"} for name in ("boss", "shop", "idle")]
+    boss("POST definitions", 204, users=users,
+         permissions=[of("shop", "west", "^b$"), of("idle", "east", "^c$")])
+    for name in "boss", "shop", "idle":
+        Caller(node, f"{name}:old")("whoami", 401)
+        Caller(node, f"{name}:new")("whoami")
+    assert root("users/shop/permissions") == [of("shop", "east", "^a$"), of("shop", "west", "^b$")]
+    assert root("users/idle/permissions") == [of("idle", "east", "^c$")]
+    for name in "boss", "shop", "idle":
+        root(f"DELETE users/{name}", 204)
+
+
+def test_an_import_can_be_repeated_and_changes_all_users_or_none(node: Node) -> None:
+    root = root_of(node, "repeating")
+    content = {
+        "users": [{"name": name, "password": "old"} for name in ("router", "worker")],
+        "exchanges": [{"vhost": "again", "name": "orders", "type": "fanout"}],
+        "queues": [{"vhost": "again", "name": "jobs"}],
+        "permissions": [
+            {"user": "router", "vhost": "again", "configure": "", "write": "^o", "read": "^o"},
+            {"user": "worker", "vhost": "again", "configure": "", "write": "^orders$",
+             "read": "^jobs$"}],
+    }
+    for _ in range(2):
+        root("POST definitions", 204, content)
+    worker = Caller(node, "worker:old")
+    assert worker.publish("again/orders", "") == {"routed": False}
+    worker.publish("again/amq.default", "jobs", status=401)
+    assert worker.take("again/jobs") == []
+    changed, twice = {"name": "worker", "password": "new"}, {"name": "twin", "password": "x"}
+    root("POST definitions", 400, users=[changed, twice, twice])
+    topics = {"user": "worker", "vhost": "again", "exchange": "orders", "write": "^a", "read": ""}
+    root("POST definitions", 400, users=[changed], topic_permissions=[topics])
+    worker("whoami")
+    for name in "router", "worker":
+        root(f"DELETE users/{name}", 204)
+
+
+def test_a_right_for_the_root_vhost_never_reaches_another_one(node: Node) -> None:
+    root, everything = root_of(node, "rooted"), dict.fromkeys(("configure", "write", "read"), ".*")
+    root("POST definitions", 204, users=[{"name": "both", "password": "x"}],
+         queues=[{"vhost": each, "name": "twins"} for each in ("/", "side")],
+         permissions=[{"user": "both", "vhost": "side", **everything}])
+    both = Caller(node, "both:x")
+    both.publish("%2F/amq.default", "twins", status=401)
+    root("POST definitions", 204, permissions=[{"user": "both", "vhost": "/", **everything}])
+    both.publish("%2F/amq.default", "twins")
+    assert [root(f"queues/{each}/twins")["messages"] for each in ("%2F", "side")] == [1, 0]
+    node.adminctl("-N", "side", "user", "add", "tenant", "--role", "read")
+    root("PUT permissions/%2F/tenant", 400, everything)
+    root("PUT users/tenant", 400, tags="administrator")
+    for route in "users/both", "users/tenant", "queues/%2F/twins", "vhosts/side":
+        root(f"DELETE {route}", 204)
+
+
+def test_queues_in_definitions_get_the_default_type_and_keep_their_arguments(node: Node) -> None:
+    api, arguments = Caller(node), {"x-delivery-limit": 3, "x-owner": "billing"}
+    content = {
+        "vhosts": [{"name": "typed", "default_queue_type": "quorum"}],
+        "queues": [{"vhost": "typed", "name": "plain", "arguments": arguments},
+                   {"vhost": "typed", "name": "classic", "type": "classic"},
+                   {"vhost": "typed", "name": "wordy", "arguments": {"x-note": "a" * 9000}}],
+    }
+    for _ in range(2):
+        api("POST definitions", 204, content)
+    assert {each["name"]: each["arguments"] for each in api("queues/typed")} == {
+        "plain": {**arguments, "x-queue-type": "quorum"}, "classic": {},
+        "wordy": {"x-queue-type": "quorum"}}
+
+
+def test_a_filter_may_look_ahead_and_behind(node: Node) -> None:
+    api = Caller(node)
+    api("POST definitions", 204,
+        queues=[{"vhost": "filtered", "name": name} for name in ("foo", "goo", "tmp.1")])
+    for pattern, found in (r"^(?!tmp\.).*$", "foo goo"), ("(?<!g)oo", "foo"), ("^(?=fo)", "foo"):
+        page = api(f"queues/filtered?page=1&use_regex=true&name={quote(pattern)}")
+        assert names(page["items"]) == found.split()
+
+
+def test_an_operator_policy_limits_the_other_policy(node: Node) -> None:
+    def effective() -> Any:
+        return api("queues/capped/jobs")["effective_policy_definition"]
+
+    api = Caller(node)
+    usual = {"max-length": 9, "message-ttl": 60000, "overflow": "drop-head"}
+    limits = {"max-length": 1, "message-ttl": 90000, "overflow": "reject-publish"}
+    api("PUT vhosts/capped", 201)
+    api("PUT queues/capped/jobs", 201)
+    api("PUT policies/capped/all", 201, pattern="", definition=usual)
+    api("PUT operator-policies/capped/all", 400, pattern="", definition={"alternate-exchange": "a"})
+    api("PUT operator-policies/capped/all", 201, pattern="", definition=limits)
+    assert effective() == {**limits, "message-ttl": 60000}
+    assert api("policies/capped/all")["definition"] == usual
+    with channel_of(node, "capped") as channel:
+        channel.basic_publish("", "jobs", "first")
+        with suppress(pika.exceptions.NackError):
+            channel.basic_publish("", "jobs", "second")
+    assert [each["payload"] for each in api.take("capped/jobs")] == ["first"]
+    exported = api("definitions/capped")
+    api("DELETE operator-policies/capped/all", 204)
+    assert effective() == usual and api("operator-policies/capped") == []
+    exported["parameters"][0]["value"]["definition"] = list(limits.items())  # RabbitMQ's form
+    api("POST definitions/capped", 204, exported)
+    assert api("operator-policies/capped/all")["definition"] == limits
+
+
+def test_a_new_timeout_reaches_a_running_consumer(node: Node) -> None:
+    api = Caller(node)
+    api("PUT vhosts/timed", 201)
+    api("PUT queues/timed/jobs", 201)
+    api.publish("timed/amq.default", "jobs")
+    with channel_of(node, "timed") as channel:
+        assert channel.basic_get("jobs")[2] == b"x"
+        api("PUT policies/timed/short", 201, pattern="", definition={"consumer-timeout": 1})
+        wait_for(lambda: api("queues/timed/jobs")["messages_ready"] == 1)
+
+
+def test_all_connections_of_a_user_are_closed(node: Node) -> None:
+    root = root_of(node, "closing")
+    root("PUT users/noisy", 201, password="x")
+    assert "noisy" in names(root("users/without-permissions"))
+    root("PUT permissions/%2F/noisy", 201, configure=".*", write="", read=".*")
+    with channel_of(node) as bystander:
+        parameters = pika.URLParameters(node.amqp_url())
+        parameters.credentials = pika.PlainCredentials("noisy", "x")
+        connections = [pika.BlockingConnection(parameters) for _ in range(2)]
+        channel = connections[0].channel()
+        channel.queue_declare("own", exclusive=True)
+        channel.queue_declare("shared", auto_delete=True)
+        channel.basic_consume("shared", print)
+        root("DELETE connections/username/noisy", 204)
+        for connection in connections:
+            with suppress(pika.exceptions.ConnectionClosedByBroker):
+                connection.sleep(PATIENCE)
+            assert connection.is_closed
+        bystander.queue_declare("own", exclusive=True)
+        bystander.queue_declare("shared", auto_delete=True, arguments={"x-max-length": 1})
+        bystander.queue_delete("shared")
+    root("DELETE users/noisy", 204)
+
+
 def test_a_web_page_changes_nothing(node: Node) -> None:
     login = root_of(node, "browsing").login
     own = "http://" + node.address("amqp_monitor")

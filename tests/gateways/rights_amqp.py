@@ -97,7 +97,7 @@ def row(key: str, need: Need, arguments: Callable[[Target], tuple[Any, ...]], **
 
 
 def route(key: str, need: Need, body: object = None, shows: str = "") -> None:
-    """The caller may use the route if the answer has the name in its field `shows`, or else if the
+    """The caller may use the route if the answer has `shows` with the name in it, or else if the
     status is not 401. A route for anybody is tried only by the first user."""
     method, path = key.split()
     of_exchange = path.startswith("exchanges")
@@ -109,7 +109,8 @@ def route(key: str, need: Need, body: object = None, shows: str = "") -> None:
         name = target.txn if of_exchange else target.name
         url = "/api/" + path.format(
             VHOST="%2F", NAME=name, QUEUE=target.name, EXCHANGE=target.name, SOURCE=target.txn,
-            USER="nobody", PROPERTIES="none", PORT=1, PROTOCOL="amqp", key="none")
+            USER="nobody", PROPERTIES="none", PORT=1, PROTOCOL="amqp", COMPONENT="shovel",
+            key="none")
         with closing(HTTPConnection(links.monitor, timeout=PATIENCE)) as http:
             http.request(method, url, None if body is None else json.dumps(body),
                          {"Authorization": "Basic " + links.login.decode()})
@@ -117,7 +118,7 @@ def route(key: str, need: Need, body: object = None, shows: str = "") -> None:
             text = answer.read().decode()
         if method == "DELETE" and answer.status == 204 and path.endswith("{NAME}"):
             assert links.owner.may("exchange_declare" if of_exchange else "queue_declare", name)
-        return f'"{shows}":"{target.name}"' in text if shows else answer.status != 401
+        return shows.format(target.name) in text if shows else answer.status != 401
 
     ROWS[key.lower()] = Row(need, send)
 
@@ -169,9 +170,10 @@ row("basic_consume", reads, lambda t: (t.name, print))
 
 # The management API. amqp_monitor_test.py tries what its other lists show.
 PAIR = "bindings/{VHOST}/e/{SOURCE}"
-routes(sees, "GET", "queues queues// queues/{VHOST} queues/{VHOST}/{NAME}", shows="name")
+routes(sees, "GET", "queues queues// queues/detailed queues/{VHOST} queues/{VHOST}/{NAME}",
+       shows='"name":"{}"')
 routes(sees, "GET", "bindings bindings/{VHOST} queues/{VHOST}/{QUEUE}/bindings",
-       shows="destination")
+       shows='"destination":"{}","destination_type":"queue"')
 routes(CONFIGURES, "PUT", "queues/{VHOST}/{NAME}", {"durable": False})
 routes(CONFIGURES, "DELETE", "queues/{VHOST}/{NAME}")
 routes(reads, "DELETE", "queues/{VHOST}/{NAME}/contents")
@@ -187,12 +189,15 @@ routes(anybody, "DELETE", f"{PAIR}/q/{{QUEUE}}/{{PROPERTIES}} {PAIR}/e/{{EXCHANG
 routes(role("operate"), "GET", "nodes nodes/{NAME} definitions definitions/{VHOST}")
 routes(role("operate"), "PUT", "vhosts/{VHOST} policies/{VHOST}/{NAME} permissions/{VHOST}/{USER}")
 routes(role("operate"), "POST", "definitions definitions/{VHOST}")
-routes(role("operate"), "DELETE", "policies/{VHOST}/{NAME} connections/{NAME}")
+routes(role("operate"), "PUT", "operator-policies/{VHOST}/{NAME}")
+routes(role("operate"), "DELETE", """policies/{VHOST}/{NAME} operator-policies/{VHOST}/{NAME}
+    connections/{NAME} connections/username/{USER} vhost-limits/{VHOST}/{NAME}
+    user-limits/{USER}/{NAME}""")
 routes(role("operate"), "DELETE", "vhosts/{VHOST}", "a wrong body")
 routes(anybody, "GET",
        "connections connections/{NAME} connections/username/{USER} vhosts/{VHOST}/connections")
 routes(role("root"), "GET", """users users/{USER} users/{USER}/permissions permissions
-    permissions/{VHOST}/{USER} vhosts/{VHOST}/permissions""")
+    permissions/{VHOST}/{USER} vhosts/{VHOST}/permissions users/without-permissions""")
 routes(role("root"), "PUT", "users/{USER}", {"password": 1})
 routes(role("root"), "DELETE", "users/{USER} permissions/{VHOST}/{USER}")
 routes(anybody, "GET", f"""overview whoami cluster-name feature-flags aliveness-test/{{VHOST}}
@@ -201,9 +206,12 @@ routes(anybody, "GET", f"""overview whoami cluster-name feature-flags aliveness-
     exchanges/{{VHOST}}/{{SOURCE}}/bindings/source {PAIR}/q/{{QUEUE}} {PAIR}/e/{{EXCHANGE}}
     exchanges/{{VHOST}}/{{EXCHANGE}}/bindings/destination {PAIR}/q/{{QUEUE}}/{{PROPERTIES}}
     {PAIR}/e/{{EXCHANGE}}/{{PROPERTIES}} healthchecks/node parameters global-parameters
-    operator-policies topic-permissions vhost-limits user-limits""")
-for check in """alarms local-alarms virtual-hosts ready-to-serve-clients is-in-service
-        port-listener/{PORT} protocol-listener/{PROTOCOL}""".split():
+    operator-policies operator-policies/{{VHOST}} operator-policies/{{VHOST}}/{{NAME}}
+    topic-permissions vhost-limits user-limits vhost-limits/{{VHOST}} user-limits/{{USER}}
+    parameters/{{COMPONENT}} parameters/{{COMPONENT}}/{{VHOST}} users/{{USER}}/topic-permissions
+    vhosts/{{VHOST}}/topic-permissions""")
+for check in """metadata-store/initialized alarms local-alarms virtual-hosts ready-to-serve-clients
+        is-in-service port-listener/{PORT} protocol-listener/{PROTOCOL}""".split():
     route(f"GET health/checks/{check}", anybody)
 for verb in "GET", "PUT", "POST", "DELETE":
     route(verb + " {key}", anybody)

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "common/base/str.h"
+#include "common/gateways/amqp_queue.h"
 
 #include "frontd/stream/moves.h"
 
@@ -230,6 +231,21 @@ void amqp_acks_roll_back(struct amqp_channel *self)
     }
 }
 
+/* A policy may change the queue's timeout while the consumer runs. Returns 0 if there is none. */
+static uint64_t timeout_ms_of(const struct amqp_consumer *consumer)
+{
+    LOCAL_BUF(room);
+    const struct frontd *frontd = consumer->channel->client->gateway.frontd;
+    const struct catalog_stream *stream =
+        catalog_find_log_group(frontd->catalog, consumer->log_group);
+    struct amqp_declared queue;
+    uint64_t ms = consumer->timeout_ms;
+    if (ms == 0 && stream != NULL && amqp_queue_read(stream->name, stream->spec, &room, &queue)) {
+        ms = amqp_queue_consumer_timeout_ms(&queue);
+    }
+    return ms != 0 ? ms : frontd->settings->amqp_consumer_timeout_ms;
+}
+
 void amqp_acks_check_timeout(struct amqp_channel *self)
 {
     if (self->unacked.count == 0) {
@@ -237,7 +253,7 @@ void amqp_acks_check_timeout(struct amqp_channel *self)
     }
     const struct amqp_delivery *oldest = &self->unacked.items[self->unacked.first];
     const struct amqp_command *waiting = LIST_PEEK(&self->commands, struct amqp_command, link);
-    uint64_t timeout_ms = oldest->consumer->timeout_ms;
+    uint64_t timeout_ms = timeout_ms_of(oldest->consumer);
     /* its acknowledgement may be among the commands that wait */
     uint64_t done_until_ms = waiting != NULL ? waiting->read_ms : amqp_now_ms(self->client);
     if (timeout_ms != 0 && done_until_ms >= oldest->sent_ms + timeout_ms) {

@@ -466,6 +466,7 @@ void amqp_channels_take(struct amqp_client *client, struct amqp_command *command
     command->read_ms = amqp_now_ms(client);
     command->arrived_ms = conn_input_since_ms(client->gateway.conn);
     command->sending.mark = barrier_mark(client->gateway.frontd->barrier);
+    command->sending.lot = ++client->amqp->lots;
     command->serial = ++client->last_serial;
     if (command->id == AMQP_CHANNEL_CLOSE_OK) {
         amqp_publish_end_drops(command->channel);

@@ -165,6 +165,18 @@ static bool end_step(struct amqp_client *self)
     return false;
 }
 
+/* What was read is still stored, and the connection's queues end before the client is told. */
+static bool client_dismiss(void *ud, const char *detail)
+{
+    struct amqp_client *self = ud;
+    if (self->stage != AMQP_SERVES) {
+        return false;
+    }
+    amqp_close(self, AMQP_CONNECTION_FORCED, 0, detail);
+    advance(self, AMQP_ENDS_CHANNELS);
+    return true;
+}
+
 static void client_last(void *ud, int error, const char *detail)
 {
     struct amqp_client *self = ud;
@@ -416,6 +428,9 @@ static void client_tick(struct wheel_timer *timer, void *ud)
         }
         amqp_consumers_tick(channel, is_abandoned && ending_ms >= RELEASE_MS);
     }
+    if (is_abandoned && ending_ms >= RELEASE_MS) {
+        (void) end_queues(self); /* its publishes may wait for long, and its client may return */
+    }
     tell_blocked(self, oldest_ms);
     budget_set_blocked(conn, amqp_sender_trouble(self->sender) != 0 || is_late(self, oldest_ms) ||
                                  amqp_forecast_is_blocked(self));
@@ -487,7 +502,7 @@ static void client_begin(void *state, struct session *session)
                    .has_publishes = amqp_channels_have_publishes,
                    .on_rights_changed = amqp_consumers_check_rights},
         .conn = {client_input, input_ended, client_last, .on_room = client_room,
-                 .on_closed = client_closed, .outlives_peer = true},
+                 .on_closed = client_closed, .outlives_peer = true, .on_dismiss = client_dismiss},
         .step = client_step,
         .steps_max = STEPS_PER_TURN,
         .on_frame = client_frame,

@@ -76,9 +76,7 @@ struct amqp_consumer *amqp_consumer_new(struct amqp_channel *channel, enum amqp_
     buf_append(&self->key, kind == AMQP_GETS ? channel->method.queue : channel->method.consumer);
     buf_append(&self->queue, channel->method.queue);
     self->log_group = source->stream->log_group;
-    self->timeout_ms = source->consumer_timeout_ms != 0
-                           ? source->consumer_timeout_ms
-                           : client->gateway.frontd->settings->amqp_consumer_timeout_ms;
+    self->timeout_ms = source->consumer_timeout_ms;
     self->is_quorum = source->is_quorum;
     self->ends_queue = source->is_auto_delete && kind == AMQP_CONSUMES;
     self->no_ack = channel->method.no_ack;

@@ -26,7 +26,7 @@ struct amqp_consumer {
     struct buf key;
     struct buf queue; /* the client's name */
     uint64_t log_group;
-    uint64_t timeout_ms; /* 0: none */
+    uint64_t timeout_ms; /* 0: the queue's or the server's */
     bool is_quorum;
     bool ends_queue; /* when it leaves as the last consumer */
     bool no_ack;

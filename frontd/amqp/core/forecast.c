@@ -18,7 +18,7 @@ static bool has_troubled_target(const struct amqp_client *client,
     message.exchange = method.exchange;
     message.key = method.key;
     struct amqp_route route = amqp_routes_find(routing->routes, client->gateway.session->namespace_,
-                                               method.exchange, &message);
+                                               method.exchange, &message, publish->sending.lot);
     for (size_t i = 0; i < route.target_count; i++) {
         if (chain_producers_have_trouble(routing->producers, &route.targets[i].stream->id)) {
             return true;

@@ -23,6 +23,7 @@ struct amqp {
     struct amqp_routing routing;
     struct buf out;      /* these are empty between uses */
     struct buf rooms[2]; /* for a message that is being delivered */
+    uint64_t lots;       /* the last amqp_sending.lot */
     uint64_t connections;
     uint64_t blocked_connections;
     uint64_t lingering_connections;

@@ -378,8 +378,7 @@ static uint64_t consumer_timeout_ms(const struct amqp_method *method,
                                     const struct amqp_declared *queue)
 {
     const struct amqp_declared consumer = {.arguments = method->arguments};
-    uint64_t own_ms = amqp_queue_is_quorum(queue) ? amqp_queue_consumer_timeout_ms(&consumer) : 0;
-    return own_ms != 0 ? own_ms : amqp_queue_consumer_timeout_ms(queue);
+    return amqp_queue_is_quorum(queue) ? amqp_queue_consumer_timeout_ms(&consumer) : 0;
 }
 
 bool amqp_source_find(struct amqp_channel *channel, struct amqp_source *ret_source)

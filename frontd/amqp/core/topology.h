@@ -23,7 +23,7 @@ bool amqp_may_read(struct amqp_client *client, const struct catalog_stream *stre
 
 struct amqp_source {
     const struct catalog_stream *stream;
-    uint64_t consumer_timeout_ms; /* 0: the server's */
+    uint64_t consumer_timeout_ms; /* the consumer's own; 0: none */
     bool is_quorum;
     bool is_auto_delete;
     bool has_single_consumer;

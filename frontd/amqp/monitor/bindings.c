@@ -263,12 +263,16 @@ void binding_post(struct manage_call *call)
 static struct span candidates_of(const struct manage_call *call, struct line_set *lines,
                                  struct buf *room)
 {
+    LOCAL_BUF(key);
+    struct span properties = manage_param(call, "PROPERTIES");
+    if (lines == NULL || span_find(properties, '~') != properties.size ||
+        !web_decode(&key, properties, false)) {
+        return line_set_text(lines);
+    }
     amqp_binding_put(room, &(struct amqp_binding){.source = exchanges_param(call, "SOURCE"),
-                                                  .key = manage_param(call, "PROPERTIES")});
-    return lines != NULL && may_be_bare_key(manage_param(call, "PROPERTIES")) &&
-                   line_set_would_change(lines, buf_span(room), span_of(""))
-               ? buf_span(room)
-               : line_set_text(lines);
+                                                  .key = span_of(buf_text(&key))});
+    return line_set_would_change(lines, buf_span(room), span_of("")) ? buf_span(room)
+                                                                     : line_set_text(lines);
 }
 
 void binding_delete(struct manage_call *call)

@@ -13,6 +13,8 @@
 #include "common/gateways/amqp_policy.h"
 #include "common/run/log.h"
 #include "common/run/stint.h"
+#include "common/wire/mode.h"
+#include "common/wire/scan.h"
 
 #include "frontd/session/auth.h"
 
@@ -33,6 +35,7 @@ struct change {
     struct definitions file;
     void *next_vhost;           /* in file.by_vhost */
     struct import_vhost *vhost; /* the one that is being planned; may be NULL */
+    struct amqp_policy removed_policy;
     struct buf reasons;
     struct list requests;
     struct list tried; /* requests whose dry run has succeeded */
@@ -76,6 +79,12 @@ static void on_refusal(void *ud, struct part part, const char *reason)
     if (reasons->size < REASONS_BYTES_MAX) {
         buf_printf(reasons, "%s%s", reasons->size != 0 ? "; " : "", reason);
     }
+}
+
+static void on_other_user(void *ud, const json_t *item, json_t *permissions)
+{
+    struct manage_call *call = ud;
+    users_plan_imported(call, &call->change->file, item, permissions);
 }
 
 static void request_free(struct planned *request)
@@ -133,6 +142,10 @@ static void send_next(struct manage_call *call)
     } else if (request == NULL) {
         manage_respond(call, self->status, NULL);
     } else if (vhosts_enter(call, buf_span(&request->namespace_))) {
+        struct session *session = manage_session(call); /* it ends with this call */
+        session->changes_own_login =
+            request->type == BODY(ACCESS) && self->tried.previous == &request->link &&
+            span_is(access_view(buf_span(&request->body)).user, or_empty(session->who.user));
         manage_ask(call, request->type, buf_span(&request->body));
         request_free(request);
         manage_then(call, send_next);
@@ -160,6 +173,41 @@ static void try_next(struct manage_call *call)
     manage_then(call, try_next);
 }
 
+static void try_access(struct manage_call *call, struct users *users, struct span body)
+{
+    LOCAL_SECRET(change);
+    Railgun__Access *request = NULL;
+    const char *problem = NULL;
+    int error = SCAN_UNPACK(body, railgun__access, &request);
+    if (error == 0) {
+        error = users_decide(users, request, 0, CLUSTER_LEVEL_NEWEST, &change, &problem);
+    }
+    error = error != 0 ? error : users_apply(users, buf_span(&change));
+    if (error != 0) {
+        manage_refuse(call, 400, "user '%s': %s", STR_ESCAPE(300, access_view(body).user),
+                      problem != NULL ? problem : err_text(error));
+    }
+    SCAN_FREE(&request);
+}
+
+/* Several changes of users are sent one by one. So first decide them here, as raftd will. */
+static void try_users(struct manage_call *call)
+{
+    struct list *requests = &call->change->requests;
+    struct users *users = NULL;
+    LIST_EACH (const struct planned, request, requests, link) {
+        if (request->type != BODY(ACCESS) || requests->next == requests->previous) {
+            continue;
+        }
+        if (users == NULL) {
+            users = users_new();
+            (void) users_set(users, users_bytes(catalog_users(manage_catalog(call)))); /* valid */
+        }
+        try_access(call, users, buf_span(&request->body));
+    }
+    users_destroy(&users);
+}
+
 static void plan_more(struct manage_call *call)
 {
     struct change *self = call->change;
@@ -171,6 +219,7 @@ static void plan_more(struct manage_call *call)
     } else {
         self->status = self->status != 0 ? self->status : status;
         patience_extend(&call->frames.patience, call->web->frontd); /* the plan has taken time */
+        try_users(call);
         manage_then(call, try_next);
     }
 }
@@ -178,12 +227,15 @@ static void plan_more(struct manage_call *call)
 static void begin_attempt(struct manage_call *call)
 {
     static const struct definitions_events events = {
-        .add = on_request, .refuse = on_refusal, .remark = on_remark};
+        .add = on_request, .refuse = on_refusal, .remark = on_remark, .other_user = on_other_user};
     struct change *self = call->change;
     drop_attempt(self);
     self->attempts++;
-    self->file = (struct definitions){
-        .title = "the body", .home = buf_text(&call->home), .events = &events, .ud = call};
+    self->file = (struct definitions){.title = "the body",
+                                      .home = buf_text(&call->home),
+                                      .events = &events,
+                                      .ud = call,
+                                      .is_from_api = true};
     plan_more(call);
 }
 
@@ -280,7 +332,7 @@ static int fetch_users(void *ud, struct users *users)
 
 /* --- definitions. The call's body has them. --- */
 
-static void begin_vhost(struct manage_call *call, const char *removed_policy)
+static void begin_vhost(struct manage_call *call, const struct amqp_policy *removed_policy)
 {
     LOCAL_BUF(namespace_);
     struct change *self = call->change;
@@ -295,7 +347,7 @@ static void begin_vhost(struct manage_call *call, const char *removed_policy)
 }
 
 /* Returns false until all is planned. */
-static bool plan_import(struct manage_call *call, const char *removed_policy)
+static bool plan_import(struct manage_call *call, const struct amqp_policy *removed_policy)
 {
     LOCAL_BUF(problem);
     struct change *self = call->change;
@@ -353,6 +405,7 @@ void definitions_post(struct manage_call *call)
     if (web_param(call->web, "VHOST") != NULL) {
         limit_to_vhost(call->body);
     }
+    users_put_caller_last(call);
     change_begin(call, plan_definitions);
 }
 
@@ -366,12 +419,19 @@ static void wrap_body(struct manage_call *call, const char *section, struct span
 
 /* --- policies --- */
 
+static struct amqp_policy policy_in_path(const struct manage_call *call)
+{
+    return (struct amqp_policy){.name = manage_param(call, "NAME"),
+                                .is_operators = (call->route->flags & MANAGE_OPERATORS) != 0};
+}
+
 static bool has_policy(const struct manage_call *call)
 {
     LOCAL_BUF(room);
+    const struct amqp_policy wanted = policy_in_path(call);
     struct span rest = vhost_settings(call);
     for (struct amqp_policy policy; amqp_policy_next(&rest, &room, &policy);) {
-        if (span_equal(policy.name, manage_param(call, "NAME"))) {
+        if (amqp_policy_is_same(&policy, &wanted)) {
             return true;
         }
     }
@@ -386,14 +446,19 @@ static unsigned plan_policy(struct manage_call *call, struct definitions *file)
 
 void policy_put(struct manage_call *call)
 {
-    wrap_body(call, "policies", manage_param(call, "NAME"));
+    const struct amqp_policy policy = policy_in_path(call);
+    if (policy.is_operators) {
+        call->body = json_pack("{ss so}", "component", "operator_policy", "value", call->body);
+    }
+    wrap_body(call, policy.is_operators ? "parameters" : "policies", policy.name);
     change_begin(call, plan_policy);
 }
 
 static unsigned plan_policy_removal(struct manage_call *call, struct definitions *file)
 {
     (void) file;
-    return plan_import(call, web_param(call->web, "NAME")) ? 204 : 0;
+    call->change->removed_policy = policy_in_path(call);
+    return plan_import(call, &call->change->removed_policy) ? 204 : 0;
 }
 
 void policy_delete(struct manage_call *call)
@@ -437,8 +502,7 @@ static unsigned plan_vhost_removal(struct manage_call *call, struct definitions 
 {
     LOCAL_BUF(queues);
     LOCAL_BUF(exchanges);
-    (void) file;
-    permissions_plan_removal(call);
+    permissions_plan_removal(call, file);
     (void) list_stored(call, RAILGUN__KIND__KIND_STREAM, &queues); /* it never fails */
     (void) list_stored(call, RAILGUN__KIND__KIND_EXCHANGE, &exchanges);
     plan_deletion(call, RAILGUN__KIND__KIND_STREAM, buf_span(&queues));

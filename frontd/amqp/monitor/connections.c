@@ -3,22 +3,38 @@
 #include "frontd/amqp/monitor/private.h"
 
 #include "common/base/clock.h"
+#include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/wire/mode.h"
 
 #define PROTOCOL "amqp"
 #define ARROW    " -> "
 
+/* Each node lists only some hundred connections, so it gets a text that they must match. */
+static struct span put_filter(const struct manage_call *call, struct buf *out)
+{
+    struct span name = manage_param(call, "NAME");
+    /* a frontd of release 0.5.0 only searches for a part of a text */
+    const char *exact = catalog_has_level(manage_catalog(call), CLUSTER_LEVEL_SEVEN) ? "user=" : "";
+    if (name.data != NULL) {
+        buf_append(out, str_take(&name, ' '));
+    } else if (!manage_has(call, ACCESS_OPERATE)) {
+        buf_printf(out, "%s%s", exact, or_empty(manage_session(call)->who.user));
+    } else if (web_param(call->web, "USER") != NULL) {
+        buf_printf(out, "%s%s", exact, users_name_in_path(call));
+    } else {
+        buf_append_text(out, PROTOCOL);
+    }
+    return buf_span(out);
+}
+
 void connections_ask(struct manage_call *call)
 {
     LOCAL_BUF(body);
-    struct session *session = manage_session(call);
-    struct span name = manage_param(call, "NAME");
-    /* Each node lists only some hundred connections, so it gets a text that they must contain. */
-    struct span text = name.data != NULL                  ? str_take(&name, ' ')
-                       : manage_has(call, ACCESS_OPERATE) ? span_of(PROTOCOL)
-                                                          : span_or_empty(session->who.user);
-    session->has_marked_corrs = true; /* the session ends with this call */
-    VIEW_WRITE(&body, describe, .kind = RAILGUN__KIND__KIND_CONNECTIONS, .name = text);
+    LOCAL_BUF(filter);
+    manage_session(call)->has_marked_corrs = true; /* the session ends with this call */
+    VIEW_WRITE(&body, describe, .kind = RAILGUN__KIND__KIND_CONNECTIONS,
+               .name = put_filter(call, &filter));
     (void) gateway_ask(&call->frames, 0, SESSION_CORR_OWN, BODY(DESCRIBE), buf_span(&body));
 }
 
@@ -102,16 +118,59 @@ static void respond_closed(struct manage_call *call)
     manage_respond(call, 204, NULL);
 }
 
-void connection_delete(struct manage_call *call)
+static void ask_to_close(struct manage_call *call, struct span id)
 {
     LOCAL_BUF(body);
+    manage_ask(
+        call, BODY(CLUSTER),
+        VIEW_WRITE(&body, cluster, .op = RAILGUN__CLUSTER__OP__CLOSE_CONNECTION, .connection = id));
+}
+
+void connection_delete(struct manage_call *call)
+{
     const char *arrow = strstr(or_empty(web_param(call->web, "NAME")), ARROW);
     if (arrow == NULL) {
         manage_refuse_missing(call);
         return;
     }
-    manage_ask(call, BODY(CLUSTER),
-               VIEW_WRITE(&body, cluster, .op = RAILGUN__CLUSTER__OP__CLOSE_CONNECTION,
-                          .connection = span_of(arrow + strlen(ARROW))));
+    ask_to_close(call, span_of(arrow + strlen(ARROW)));
     manage_then(call, respond_closed);
+}
+
+/* Note the user's connections in the cursor's lines. A connection may end before it is closed. */
+static bool on_users_connections(struct manage_call *call, const struct gateway_answer *answer)
+{
+    struct span body = answer->type == BODY(DESCRIBE_OK) ? answer->body : span_of("");
+    VIEW_EACH (frontd_connections, frontd, describe_ok_view(body).frontds) {
+        call->lacks_connections |= !frontd.has_count || frontd.count > frontd.connections.count;
+        VIEW_EACH (connection_info, info, frontd.connections) {
+            if (is_shown(call, &info) &&
+                span_equal(users_login_of(call, info.user), manage_param(call, "USER"))) {
+                buf_append(&call->cursor.lines, info.id);
+                buf_append_byte(&call->cursor.lines, '\n');
+            }
+        }
+    }
+    return answer->error == 0 || answer->error == ERR_NOT_FOUND;
+}
+
+static void close_next(struct manage_call *call)
+{
+    struct span rest = span_after(buf_span(&call->cursor.lines), call->cursor.at);
+    if (rest.size != 0) {
+        ask_to_close(call, str_take(&rest, '\n'));
+        call->cursor.at = call->cursor.lines.size - rest.size;
+        manage_then(call, close_next);
+    } else if (call->lacks_connections) {
+        manage_refuse(call, 503, "a node has listed only some connections: repeat the request");
+    } else {
+        respond_closed(call);
+    }
+}
+
+void connections_of_user_delete(struct manage_call *call)
+{
+    call->on_answer = on_users_connections;
+    connections_ask(call);
+    manage_then(call, close_next);
 }

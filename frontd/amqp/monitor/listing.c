@@ -355,6 +355,7 @@ void listing_of_definitions(struct manage_call *call)
         {"permissions", permissions_source, false, "user,vhost,configure,write,read"},
         {"vhosts", vhosts_source, true, "name,default_queue_type,metadata"},
         {"policies", policies_source, true, "vhost,name,pattern,apply-to,definition,priority"},
+        {"parameters", operator_policies_source, true, "vhost,name,component,value"},
         {"queues", queues_source, true, "name,vhost,type,durable,auto_delete,arguments"},
         {"exchanges", exchanges_source, true,
          "name,vhost,type,durable,auto_delete,internal,arguments"},
@@ -371,7 +372,7 @@ void listing_of_definitions(struct manage_call *call)
                     "{\"rabbit_version\":\"" MANAGE_RABBITMQ_VERSION
                     "\",\"rabbitmq_version\":\"" MANAGE_RABBITMQ_VERSION
                     "\",\"product_name\":\"Railgun\",\"product_version\":\"" RAILGUN_VERSION
-                    "\",\"parameters\":[");
+                    "\",\"global_parameters\":[");
     if (first == OF_USERS) {
         buf_append_text(&self->out, "],\"users\":[],\"permissions\":[");
     }
@@ -381,10 +382,10 @@ void listing_of_definitions(struct manage_call *call)
 void listing_destroy(struct manage_call *call)
 {
     struct listing *self = call->listing;
+    empty_cursor(&call->cursor);
     if (self == NULL) {
         return;
     }
-    empty_cursor(&call->cursor);
     keep_rows(self, 0);
     mem_free(self->rows);
     pattern_destroy(&self->filter);

@@ -11,6 +11,11 @@ static void refuse_route(struct manage_call *call)
                   or_empty(web_param(call->web, "key")));
 }
 
+static void remove_absent_limit(struct manage_call *call)
+{
+    manage_respond(call, 204, NULL);
+}
+
 #define ROUTE(verb, where, ...)                                                                    \
     {                                                                                              \
         .method = (verb), .path = "/api/" where, .run = __VA_ARGS__                                \
@@ -34,6 +39,7 @@ static const struct manage_route routes[] = {
     GET("health/checks/virtual-hosts", probe_ready, .flags = MANAGE_PUBLIC),
     GET("health/checks/ready-to-serve-clients", probe_ready, .flags = MANAGE_PUBLIC),
     GET("health/checks/is-in-service", probe_ready, .flags = MANAGE_PUBLIC),
+    GET("health/checks/metadata-store/initialized", probe_ready, .flags = MANAGE_PUBLIC),
     GET("health/checks/alarms", probe_alarms, .flags = MANAGE_PROBE),
     GET("health/checks/local-alarms", probe_local_alarms, .flags = MANAGE_PROBE),
     GET("health/checks/port-listener/{PORT}", probe_listener, .flags = MANAGE_PROBE),
@@ -46,6 +52,7 @@ static const struct manage_route routes[] = {
 
     GET("queues", listing_of_vhosts, queues_source),
     GET("queues//", listing_of_cluster, queues_source), /* Flower does not encode "/" */
+    GET("queues/detailed", listing_of_vhosts, queues_source),
     GET("queues/{VHOST}", listing_of_vhosts, queues_source),
     GET("queues/{VHOST}/{NAME}", listing_of_one, queues_source),
     PUT("queues/{VHOST}/{NAME}", queue_put),
@@ -83,6 +90,14 @@ static const struct manage_route routes[] = {
     PUT("policies/{VHOST}/{NAME}", policy_put, NULL, ACCESS_OPERATE),
     DELETE("policies/{VHOST}/{NAME}", policy_delete, NULL, ACCESS_OPERATE),
 
+    GET("operator-policies", listing_of_vhosts, operator_policies_source),
+    GET("operator-policies/{VHOST}", listing_of_vhosts, operator_policies_source),
+    GET("operator-policies/{VHOST}/{NAME}", listing_of_one, operator_policies_source),
+    PUT("operator-policies/{VHOST}/{NAME}", policy_put, NULL, ACCESS_OPERATE, MANAGE_OPERATORS),
+    DELETE("operator-policies/{VHOST}/{NAME}", policy_delete, NULL, ACCESS_OPERATE,
+           MANAGE_OPERATORS),
+
+    GET("users/without-permissions", listing_of_cluster, users_without_rights_source, ACCESS_ROOT),
     GET("users", listing_of_cluster, users_source, ACCESS_ROOT),
     GET("users/{USER}", listing_of_one, users_source, ACCESS_ROOT),
     PUT("users/{USER}", user_put, NULL, ACCESS_ROOT),
@@ -98,6 +113,7 @@ static const struct manage_route routes[] = {
     GET("vhosts/{VHOST}/connections", listing_of_cluster, connections_source),
     GET("connections/username/{USER}", listing_of_cluster, connections_source),
     GET("connections/{NAME}", listing_of_one, connections_source),
+    DELETE("connections/username/{USER}", connections_of_user_delete, NULL, ACCESS_OPERATE),
     DELETE("connections/{NAME}", connection_delete, NULL, ACCESS_OPERATE),
 
     GET("definitions", listing_of_definitions, NULL, ACCESS_OPERATE),
@@ -108,10 +124,17 @@ static const struct manage_route routes[] = {
     /* Tools that compare a whole broker with a file read these lists, too. */
     GET("parameters", listing_of_cluster, empty_source),
     GET("global-parameters", listing_of_cluster, empty_source),
-    GET("operator-policies", listing_of_cluster, empty_source),
     GET("topic-permissions", listing_of_cluster, empty_source),
     GET("vhost-limits", listing_of_cluster, empty_source),
     GET("user-limits", listing_of_cluster, empty_source),
+    GET("parameters/{COMPONENT}", listing_of_cluster, empty_source),
+    GET("parameters/{COMPONENT}/{VHOST}", listing_of_cluster, empty_source),
+    GET("users/{USER}/topic-permissions", listing_of_cluster, empty_source),
+    GET("vhosts/{VHOST}/topic-permissions", listing_of_cluster, empty_source),
+    GET("vhost-limits/{VHOST}", listing_of_cluster, empty_source),
+    GET("user-limits/{USER}", listing_of_cluster, empty_source),
+    DELETE("vhost-limits/{VHOST}/{NAME}", remove_absent_limit, NULL, ACCESS_OPERATE),
+    DELETE("user-limits/{USER}/{NAME}", remove_absent_limit, NULL, ACCESS_OPERATE),
 
     GET("{key}", refuse_route, .flags = MANAGE_PUBLIC),
     PUT("{key}", refuse_route, .flags = MANAGE_PUBLIC),

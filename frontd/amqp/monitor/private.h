@@ -42,6 +42,7 @@ enum {
     MANAGE_ANY_VHOST = 4,  /* the vhost in its path need not exist */
     MANAGE_LARGE_BODY = 8, /* the body may be larger, and have more values */
     MANAGE_TAKES = 16,     /* it removes messages, so it must stop when the caller has gone */
+    MANAGE_OPERATORS = 32, /* its policy is an operator policy */
 };
 
 /* The parameters in a path are in capitals, so that none in a query can stand for them. */
@@ -89,6 +90,7 @@ struct manage_call {
     struct manage_messages messages;
     bool has_asked_status; /* probes.c */
     uint64_t connections;
+    bool lacks_connections; /* connections.c */
     /* These three may be NULL. */
     struct listing *listing;
     struct inner *inner;
@@ -193,12 +195,14 @@ json_t *vhost_put_policy(const struct manage_call *call, const struct amqp_decla
                          json_t *item);
 manage_source_fn vhosts_source;
 manage_source_fn policies_source;
+manage_source_fn operator_policies_source;
 
 /* --- rates.c --- */
 
 enum stat {
     STAT_READY,
     STAT_HELD,
+    STAT_LETTERS, /* dead letters that wait for their target */
     STAT_CONSUMERS,
     STAT_PUBLISHED,
     STAT_DELIVERED,
@@ -247,6 +251,7 @@ manage_step_fn binding_delete;
 
 manage_source_fn connections_source;
 manage_step_fn connection_delete;
+manage_step_fn connections_of_user_delete;
 /* Ask for the connections that the caller may see. The second function reads the answer. */
 void connections_ask(struct manage_call *call);
 uint64_t connections_count(const struct manage_call *call, struct span answer);
@@ -307,8 +312,11 @@ manage_step_fn definitions_post;
 
 /* The name with which a user logs in. It is valid until the catalogue changes. */
 struct span users_login_of(const struct manage_call *call, struct span user);
+/* The own name of the user with the path's login; empty if there is none. It is valid as long. */
+const char *users_name_in_path(const struct manage_call *call);
 manage_step_fn whoami_get;
 manage_source_fn users_source;
+manage_source_fn users_without_rights_source;
 manage_source_fn permissions_source;
 manage_step_fn user_put;
 manage_step_fn user_delete;
@@ -316,6 +324,11 @@ manage_step_fn permission_put;
 manage_step_fn permission_delete;
 /* Plan to take all rights in the session's vhost from the users of RabbitMQ's tools. Others may
  * need them for the namespace's other streams. */
-void permissions_plan_removal(struct manage_call *call);
+void permissions_plan_removal(struct manage_call *call, struct definitions *file);
+/* The event `other_user` of definitions. It changes a password and permissions, but no role. */
+void users_plan_imported(struct manage_call *call, struct definitions *file, const json_t *item,
+                         json_t *permissions);
+/* Reorder the definitions in the call's body, because a new password ends the caller's session. */
+void users_put_caller_last(struct manage_call *call);
 
 #endif

@@ -52,14 +52,21 @@ static void check_disks(struct manage_call *call, bool is_local)
         manage_then(call, call->route->run);
         return;
     }
-    const char *problem = cluster.has_health ? NULL : "raftd does not answer";
+    json_auto_t *alarms = json_array();
     VIEW_EACH (health_reason, reason, health_view(cluster.health).reasons) {
         if (span_is(reason.kind, reason_kinds[REASON_DISK_FULL].name) &&
             (!is_local || cluster.nodes.count <= 1 || reason.node == call->web->frontd->node)) {
-            problem = "a disk is full";
+            value_append(alarms, json_pack("{so ss}", "node", probes_node_name(reason.node),
+                                           "resource", "disk"));
         }
     }
-    answer(call, problem);
+    if (json_array_size(alarms) == 0) {
+        answer(call, cluster.has_health ? NULL : "raftd does not answer");
+        return;
+    }
+    manage_respond(
+        call, 503,
+        json_pack("{ss ss sO}", "status", "failed", "reason", "a disk is full", "alarms", alarms));
 }
 
 void probe_alarms(struct manage_call *call)
@@ -77,19 +84,40 @@ void probe_local_alarms(struct manage_call *call)
 static const struct protocol {
     const char *module;
     const char *names; /* RabbitMQ's; the first is shown */
-} protocols[] = {{"amqp", "amqp amqp091 amqp/ssl amqps"}, {"amqp_monitor", "http https"}};
+} protocols[] = {{"amqp", "amqp amqp091 amqp0-9-1 amqp/ssl amqps"}, {"amqp_monitor", "http https"}};
 enum { PROTOCOL_COUNT = sizeof(protocols) / sizeof(protocols[0]) };
 
+static bool serves(const struct frontd *frontd, struct span protocol)
+{
+    bool is_open = false;
+    for (size_t i = 0; i < PROTOCOL_COUNT; i++) {
+        is_open |= text_is_among(protocol, protocols[i].names) &&
+                   ports_listener(frontd, protocols[i].module) != NULL;
+    }
+    return is_open;
+}
+
+/* The path has a port, or protocols with commas between them. */
 void probe_listener(struct manage_call *call)
 {
     uint64_t port = 0;
+    struct span rest = manage_param(call, "PROTOCOL");
     (void) str_to_u64(manage_param(call, "PORT"), &port); /* else no listener has it */
-    bool is_open = ports_have(call->web->frontd, port);
-    for (size_t i = 0; i < PROTOCOL_COUNT; i++) {
-        is_open |= text_is_among(manage_param(call, "PROTOCOL"), protocols[i].names) &&
-                   ports_listener(call->web->frontd, protocols[i].module) != NULL;
+    bool is_open = rest.size != 0 || ports_have(call->web->frontd, port);
+    while (rest.size != 0) {
+        is_open &= serves(call->web->frontd, str_take(&rest, ','));
     }
     answer(call, is_open ? NULL : "No active listener");
+}
+
+/* Return the address without its port, and without brackets. */
+static struct span host_of(const struct listener *listener)
+{
+    const char *address = listener_address(listener);
+    const char *colon = strrchr(address, ':');
+    size_t brackets = address[0] == '[';
+    return colon != NULL ? span_make(address + brackets, (size_t) (colon - address) - 2 * brackets)
+                         : span_of(address);
 }
 
 static json_t *listeners_of(const struct frontd *frontd)
@@ -99,8 +127,9 @@ static json_t *listeners_of(const struct frontd *frontd)
         const struct listener *listener = ports_listener(frontd, protocols[i].module);
         struct span names = span_of(protocols[i].names);
         if (listener != NULL) {
-            value_append(all, json_pack("{so so so}", "node", probes_node_name(frontd->node),
-                                        "protocol", value_of_text(str_take(&names, ' ')), "port",
+            value_append(all, json_pack("{so so so so}", "node", probes_node_name(frontd->node),
+                                        "ip_address", value_of_text(host_of(listener)), "protocol",
+                                        value_of_text(str_take(&names, ' ')), "port",
                                         value_of_number(listener_port(listener))));
         }
     }
@@ -114,12 +143,12 @@ json_t *probes_node_name(uint64_t node)
     return json_string(STR_FORMAT(40, "railgun@%" PRIu64, max_u64(node, CLUSTER_FOUNDER)));
 }
 
-static void add_node(struct manage_call *call, uint64_t node, bool is_running)
+static void add_node(struct manage_call *call, uint64_t node, bool is_running, bool is_drained)
 {
     json_t *name = probes_node_name(node);
     if (listing_wants(call, span_or_empty(json_string_value(name)))) {
-        listing_add(call, json_pack("{sO ss sb s[]}", "name", name, "type", "disc", "running",
-                                    is_running, "partitions"));
+        listing_add(call, json_pack("{sO ss sb sb s[]}", "name", name, "type", "disc", "running",
+                                    is_running, "being_drained", is_drained, "partitions"));
     }
     json_decref(name);
 }
@@ -133,10 +162,10 @@ bool nodes_source(struct manage_call *call)
     if (!cluster.has_health) {
         manage_refuse(call, 503, "raftd does not answer");
     } else if (cluster.nodes.count == 0) {
-        add_node(call, call->web->frontd->node, true);
+        add_node(call, call->web->frontd->node, true, false);
     }
     VIEW_EACH (cluster_node_info, node, cluster.nodes) {
-        add_node(call, node.node, span_is(node.state, "up"));
+        add_node(call, node.node, span_is(node.state, "up"), node.drained);
     }
     return true;
 }
@@ -180,7 +209,8 @@ static json_t *exchange_types(void)
 {
     json_t *all = json_array();
     for (struct span rest =
-             span_of("direct fanout headers topic x-consistent-hash x-delayed-message");
+             span_of("direct fanout headers topic x-consistent-hash x-delayed-message "
+                     "x-local-random x-modulus-hash x-random");
          rest.size != 0;) {
         value_append(all, json_pack("{so sb}", "name", value_of_text(str_take(&rest, ' ')),
                                     "enabled", true));

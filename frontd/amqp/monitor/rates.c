@@ -44,6 +44,7 @@ static struct sample sample_of(const struct rates *self, const struct list_item_
     return (struct sample){loop_now_ms(self->frontd->loop),
                            {[STAT_READY] = counts.ready,
                             [STAT_HELD] = counts.held,
+                            [STAT_LETTERS] = counts.letters,
                             [STAT_CONSUMERS] = counts.consumers,
                             [STAT_PUBLISHED] = max_u64(item->next_offset, 1) - 1,
                             [STAT_DELIVERED] = item->done + counts.held + item->redelivered_total,
@@ -197,8 +198,10 @@ static void put_stat(json_t *object, const char *name, uint64_t value, double ra
 
 void stats_put_lengths(const struct stats *self, json_t *object)
 {
-    put_stat(object, "messages", self->values[STAT_READY] + self->values[STAT_HELD],
-             self->rates[STAT_READY] + self->rates[STAT_HELD]);
+    put_stat(object, "messages",
+             self->values[STAT_READY] + self->values[STAT_HELD] + self->values[STAT_LETTERS],
+             self->rates[STAT_READY] + self->rates[STAT_HELD] + self->rates[STAT_LETTERS]);
+    value_set(object, "messages_dlx", value_of_number(self->values[STAT_LETTERS]));
     put_stat(object, "messages_ready", self->values[STAT_READY], self->rates[STAT_READY]);
     put_stat(object, "messages_unacknowledged", self->values[STAT_HELD], self->rates[STAT_HELD]);
 }

@@ -15,6 +15,7 @@
 #include "common/wire/scan.h"
 
 #define ADMINISTRATOR "administrator"
+#define OPERATORS     ADMINISTRATOR " monitoring policymaker"
 #define GUEST         "guest"
 
 enum { LOOKS_MAX = 100, CHECK_US_MAX = 50000 };
@@ -24,13 +25,17 @@ static const struct users *users_of(const struct manage_call *call)
     return catalog_users(manage_catalog(call));
 }
 
-/* NULL if there is none. */
-static const Railgun__User *user_in_path(const struct manage_call *call)
+/* These two return NULL if there is no such user. */
+static const Railgun__User *user_of_login(const struct manage_call *call, const char *login)
 {
     LOCAL_BUF(name);
-    (void) amqp_user_put_name(users_of(call), or_empty(web_param(call->web, "USER")),
-                              &name); /* else the name stays empty */
+    (void) amqp_user_put_name(users_of(call), login, &name); /* else the name stays empty */
     return users_find(users_of(call), buf_span(&name));
+}
+
+static const Railgun__User *user_in_path(const struct manage_call *call)
+{
+    return user_of_login(call, or_empty(web_param(call->web, "USER")));
 }
 
 static bool is_operator(const Railgun__User *user)
@@ -51,6 +56,12 @@ static json_t *tags_of(uint32_t verbs)
     return (verbs & ACCESS_ROOT) != 0      ? json_pack("[s]", ADMINISTRATOR)
            : (verbs & ACCESS_OPERATE) != 0 ? json_pack("[ss]", "monitoring", "policymaker")
                                            : json_pack("[s]", "management");
+}
+
+const char *users_name_in_path(const struct manage_call *call)
+{
+    const Railgun__User *user = user_in_path(call);
+    return user != NULL ? user->name : "";
 }
 
 void whoami_get(struct manage_call *call)
@@ -119,6 +130,18 @@ static void add_user(struct manage_call *call, const Railgun__User *user)
 bool users_source(struct manage_call *call)
 {
     return visit_users(call, add_user);
+}
+
+static void add_user_without_rights(struct manage_call *call, const Railgun__User *user)
+{
+    if (user->n_roles + user->n_rules + user->n_acls == 0) {
+        add_user(call, user);
+    }
+}
+
+bool users_without_rights_source(struct manage_call *call)
+{
+    return visit_users(call, add_user_without_rights);
 }
 
 static void add_permissions(struct manage_call *call, const Railgun__User *user)
@@ -211,22 +234,41 @@ static bool has_any_tag(const json_t *body, const char *wanted)
     return has_tag;
 }
 
-static void plan_tags(struct manage_call *call, const Railgun__User *user)
+/* For a user's clients, "/" is its own namespace. If that is not the caller's, they would use the
+ * wrong vhost with a right for the caller's "/". Returns true if the call was refused for that. */
+static bool refuse_if_foreign(struct manage_call *call, const Railgun__User *user)
+{
+    if (span_is(buf_span(&call->home), user->namespace_)) {
+        return false;
+    }
+    manage_refuse(call, 400,
+                  "for the clients of user '%s', the vhost '/' is the namespace '%s': delete the "
+                  "user, and create it again with this API",
+                  amqp_user_login(user), user->namespace_);
+    return true;
+}
+
+static bool changes_role(const json_t *item, const Railgun__User *user)
+{
+    const json_t *tags = json_object_get(item, "tags");
+    bool stays = has_any_tag(item, ADMINISTRATOR) == ((user_verbs(user) & ACCESS_ROOT) != 0) &&
+                 (has_any_tag(item, OPERATORS) || !is_operator(user));
+    return tags != NULL && !json_is_null(tags) && !stays;
+}
+
+static void plan_tags(struct manage_call *call, const json_t *item, const Railgun__User *user)
 {
     struct rights_texts rights = {0};
-    const json_t *tags = json_object_get(call->body, "tags");
-    bool is_root = has_any_tag(call->body, ADMINISTRATOR);
-    bool may_operate = is_root || has_any_tag(call->body, "monitoring policymaker");
-    bool stays =
-        is_root == ((user_verbs(user) & ACCESS_ROOT) != 0) && (may_operate || !is_operator(user));
-    if (tags == NULL || json_is_null(tags) || stays) {
+    if (!changes_role(item, user) ||
+        (has_any_tag(item, ADMINISTRATOR) && refuse_if_foreign(call, user))) {
         return;
     }
-    put_roles(&rights.roles, user, may_operate ? "root" : "root operator");
-    if (is_root) { /* it needs no allow rule, and may have none for another namespace */
+    put_roles(&rights.roles, user, has_any_tag(item, OPERATORS) ? "root" : "root operator");
+    if (has_any_tag(item, ADMINISTRATOR)) {
+        /* it needs no allow rule, and may have none for another namespace */
         buf_printf(&rights.roles, "root%c", '\0');
     } else {
-        amqp_user_put_other_rules(user, span_of(""), &rights.rules);
+        amqp_user_put_rules(NULL, user, NULL, &rights.rules);
     }
     plan_rights(call, user, &rights);
 }
@@ -243,17 +285,17 @@ static bool is_same_password(const json_t *body, const Railgun__UserBinding *sto
 }
 
 /* `request` is an ADD_USER. It has the new password, if there is one. */
-static void plan_password(struct manage_call *call, const Railgun__User *user,
+static void plan_password(struct manage_call *call, const json_t *item, const Railgun__User *user,
                           const Railgun__Access *request)
 {
     const Railgun__UserBinding *stored = NULL;
     Railgun__UserBinding *wanted = request->bindings[0];
     bool has_one = users_find_binding(users_of(call), span_of(wanted->name), &stored) == user;
-    if (request->n_bindings != 0 && !(has_one && is_same_password(call->body, stored, wanted))) {
+    if (request->n_bindings != 0 && !(has_one && is_same_password(item, stored, wanted))) {
         plan_access(call, &(Railgun__Access){MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__BIND),
                                              .user = user->name, .binding = wanted});
     } else if (request->n_bindings == 0 && has_one &&
-               json_is_string(json_object_get(call->body, "password_hash"))) {
+               json_is_string(json_object_get(item, "password_hash"))) {
         /* The caller may only have sent back what it was shown. */
         manage_refuse(call, 400,
                       "an empty password_hash: leave it out to keep the password, or remove the "
@@ -261,15 +303,19 @@ static void plan_password(struct manage_call *call, const Railgun__User *user,
     }
 }
 
-static unsigned plan_user(struct manage_call *call, struct definitions *file)
+/* Plan to create or change a user. Returns the status of success. */
+static unsigned plan_item(struct manage_call *call, const struct definitions *file,
+                          const char *given, const json_t *item)
 {
     LOCAL_BUF(name);
     LOCAL_BUF(login);
     struct password_room room = {0};
-    const char *given = or_empty(web_param(call->web, "USER"));
     const char *problem = amqp_user_put_name(users_of(call), given, &name);
+    if (json_object_size(json_object_get(item, "limits")) != 0) {
+        problem = "a limit for one user" AMQP_UNSUPPORTED;
+    }
     if (problem != NULL) {
-        manage_refuse(call, 400, "%s", problem);
+        manage_refuse(call, 400, "user '%s': %s", given, problem);
         return 204;
     }
     const Railgun__User *user = users_find(users_of(call), buf_span(&name));
@@ -279,28 +325,31 @@ static unsigned plan_user(struct manage_call *call, struct definitions *file)
                                WITH(op, RAILGUN__ACCESS__OP__ADD_USER),
                                .user = borrowed(buf_text(&name)),
                                .namespace_ = borrowed(file->home),
-                               .n_roles = has_any_tag(call->body, ADMINISTRATOR),
+                               .n_roles = has_any_tag(item, ADMINISTRATOR),
                                .roles = &(char *){borrowed("root")},
                                .bindings = &(Railgun__UserBinding *){&binding},
                                WITH(earlier_rules, false)};
-    problem = amqp_user_take_password(call->body, &room, &request);
+    problem = amqp_user_take_password(item, &room, &request);
     if (problem != NULL) {
-        manage_refuse(call, 400, "%s", problem);
+        manage_refuse(call, 400, "user '%s': %s", given, problem);
     } else if (user == NULL) {
         plan_access(call, &request);
     } else {
-        plan_tags(call, user);
-        plan_password(call, user, &request); /* last, because it may end the caller's session */
+        plan_tags(call, item, user);
+        plan_password(call, item, user, &request); /* last: it may end the caller's session */
     }
     explicit_bzero(&room, sizeof(room));
     return user == NULL ? 201 : 204;
 }
 
+static unsigned plan_user(struct manage_call *call, struct definitions *file)
+{
+    return plan_item(call, file, or_empty(web_param(call->web, "USER")), call->body);
+}
+
 void user_put(struct manage_call *call)
 {
-    if (json_object_size(json_object_get(call->body, "limits")) != 0) {
-        manage_refuse(call, 400, "a limit for one user" AMQP_UNSUPPORTED);
-    } else if (manage_check_fields(call, call->body, "", "password password_hash")) {
+    if (manage_check_fields(call, call->body, "", "password password_hash")) {
         change_begin(call, plan_user);
     }
 }
@@ -326,41 +375,55 @@ void user_delete(struct manage_call *call)
 
 /* --- permissions --- */
 
-/* The user's rights without those in the session's vhost. Roles hold in the user's own vhost. */
-static struct rights_texts other_rights(const struct manage_call *call, const Railgun__User *user)
+static void require_all(struct manage_call *call, const json_t *permission)
 {
-    struct span namespace_ = manage_session(call)->namespace_;
+    if (!permission_allows_all(item_text(permission, "configure")) ||
+        !permission_allows_all(item_text(permission, "write")) ||
+        !permission_allows_all(item_text(permission, "read"))) {
+        manage_refuse(call, 400,
+                      "an administrator, an operator and the local guest may do everything in each "
+                      "vhost: a narrower permission" AMQP_UNSUPPORTED);
+    }
+}
+
+/* Plan to replace the user's rights in some vhosts. `permissions` has an item for each of their
+ * namespaces. Roles hold in the user's own vhost. */
+static void plan_rules(struct manage_call *call, struct definitions *file,
+                       const Railgun__User *user, json_t *permissions)
+{
     struct rights_texts rights = {0};
-    if (!span_is(namespace_, user->namespace_)) {
+    if (json_object_get(permissions, user->namespace_) == NULL) {
         put_roles(&rights.roles, user, NULL);
     }
-    amqp_user_put_other_rules(user, namespace_, &rights.rules);
-    return rights;
+    amqp_user_put_rules(file, user, permissions, &rights.rules);
+    plan_rights(call, user, &rights);
 }
 
-static bool allows_all(const json_t *permission)
+/* Like plan_rules, but refuses if the user would keep more rights. Kafka's ACLs grant rights in all
+ * protocols, so a permission cannot replace them. */
+static void plan_permissions(struct manage_call *call, struct definitions *file,
+                             const Railgun__User *user, json_t *permissions)
 {
-    return permission_allows_all(item_text(permission, "configure")) &&
-           permission_allows_all(item_text(permission, "write")) &&
-           permission_allows_all(item_text(permission, "read"));
-}
-
-static void refuse_operator(struct manage_call *call)
-{
-    manage_refuse(call, 400,
-                  "an administrator, an operator and the local guest may do everything in each "
-                  "vhost: a narrower permission" AMQP_UNSUPPORTED);
-}
-
-/* Kafka's ACLs grant rights in all protocols, so a permission cannot replace them. Returns true if
- * the call has been refused for that reason. */
-static bool refuse_if_acls(struct manage_call *call, const Railgun__User *user)
-{
-    if (user->n_acls == 0 || !span_is(manage_session(call)->namespace_, user->namespace_)) {
-        return false;
+    if (is_operator(user)) {
+        for (void *at = json_object_iter(permissions); at != NULL;
+             at = json_object_iter_next(permissions, at)) {
+            require_all(call, json_object_iter_value(at));
+        }
+    } else if (user->n_acls != 0 && json_object_get(permissions, user->namespace_) != NULL) {
+        manage_refuse(call, 400, "user '%s' has Kafka ACLs in its vhost: delete them first",
+                      amqp_user_login(user));
+    } else if (json_object_size(json_object_get(permissions, file->home)) == 0 ||
+               !refuse_if_foreign(call, user)) { /* an empty item only takes rights away */
+        plan_rules(call, file, user, permissions);
     }
-    manage_refuse(call, 400, "the user has Kafka ACLs in this vhost: delete them first");
-    return true;
+}
+
+/* Return permissions with only this item, for the session's vhost. NULL allows nothing. */
+static json_t *in_this_vhost(const struct manage_call *call, json_t *item)
+{
+    struct span namespace_ = manage_session(call)->namespace_;
+    return json_pack("{s%o}", (const char *) namespace_.data, namespace_.size,
+                     item != NULL ? json_incref(item) : json_object());
 }
 
 /* Scripts give guest all rights in each vhost that they make. It has them, and is no user here. */
@@ -372,20 +435,16 @@ static unsigned plan_permission(struct manage_call *call, struct definitions *fi
     if (!is_guest && !manage_require(call, ACCESS_ROOT)) {
         return 204;
     }
-    if (user == NULL || is_operator(user)) {
-        if (user == NULL && !is_guest) {
-            manage_refuse(call, 400, "vhost_or_user_not_found");
-        } else if (!allows_all(call->body)) {
-            refuse_operator(call);
-        }
+    if (is_guest) {
+        require_all(call, call->body);
         return 204;
     }
-    if (refuse_if_acls(call, user)) {
+    if (user == NULL) {
+        manage_refuse(call, 400, "vhost_or_user_not_found");
         return 204;
     }
-    struct rights_texts rights = other_rights(call, user);
-    amqp_user_put_rules(file, user, namespace_, call->body, &rights.rules);
-    plan_rights(call, user, &rights);
+    json_auto_t *permissions = in_this_vhost(call, call->body);
+    plan_permissions(call, file, user, permissions);
     return amqp_user_has_rights(user, namespace_) ? 204 : 201;
 }
 
@@ -399,17 +458,13 @@ void permission_put(struct manage_call *call)
 static unsigned plan_permission_removal(struct manage_call *call, struct definitions *file)
 {
     const Railgun__User *user = user_in_path(call);
-    (void) file;
-    if (user != NULL && refuse_if_acls(call, user)) {
-        return 204;
-    }
-    if (user == NULL || !amqp_user_has_rights(user, manage_session(call)->namespace_)) {
+    struct span namespace_ = manage_session(call)->namespace_;
+    bool has_acls = user != NULL && user->n_acls != 0 && span_is(namespace_, user->namespace_);
+    if (user == NULL || !(has_acls || amqp_user_has_rights(user, namespace_))) {
         manage_refuse_missing(call);
-    } else if (is_operator(user)) {
-        refuse_operator(call);
     } else {
-        struct rights_texts rights = other_rights(call, user);
-        plan_rights(call, user, &rights);
+        json_auto_t *nothing = in_this_vhost(call, NULL);
+        plan_permissions(call, file, user, nothing);
     }
     return 204;
 }
@@ -419,15 +474,54 @@ void permission_delete(struct manage_call *call)
     change_begin(call, plan_permission_removal);
 }
 
-void permissions_plan_removal(struct manage_call *call)
+void permissions_plan_removal(struct manage_call *call, struct definitions *file)
 {
+    json_auto_t *nothing = in_this_vhost(call, NULL);
     const struct users *users = users_of(call);
     for (size_t i = 0; i < users_count(users); i++) {
         const Railgun__User *user = users_at(users, i);
         if (amqp_user_is_plain(user) &&
             amqp_user_has_rights(user, manage_session(call)->namespace_)) {
-            struct rights_texts rights = other_rights(call, user);
-            plan_rights(call, user, &rights);
+            plan_rules(call, file, user, nothing);
+        }
+    }
+}
+
+/* --- users in definitions --- */
+
+void users_plan_imported(struct manage_call *call, struct definitions *file, const json_t *item,
+                         json_t *permissions)
+{
+    const char *login = item_text(item, "name");
+    const Railgun__User *user = user_of_login(call, login);
+    if (!manage_require(call, ACCESS_ROOT)) {
+        return;
+    }
+    if (user != NULL && is_operator(user) && changes_role(item, user)) {
+        manage_refuse(call, 400, "user '%s' has another role here: change its tags with a PUT",
+                      login);
+        return;
+    }
+    if (user != NULL && permissions != NULL) {
+        plan_permissions(call, file, user, permissions);
+    }
+    json_auto_t *kept = json_deep_copy(item);
+    (void) json_object_del(kept, "tags");              /* it may have none */
+    if (item_text(item, "password_hash")[0] == '\0') { /* as in an export: the password stays */
+        (void) json_object_del(kept, "password_hash");
+    }
+    (void) plan_item(call, file, login, kept); /* the status is that of the whole import */
+}
+
+void users_put_caller_last(struct manage_call *call)
+{
+    json_t *items = json_object_get(call->body, "users");
+    struct span caller = users_login_of(call, span_or_empty(manage_session(call)->who.user));
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        if (span_is(caller, item_text(json_array_get(items, i), "name"))) {
+            (void) json_array_append(items, json_array_get(items, i)); /* needs only memory */
+            (void) json_array_remove(items, i);
+            return;
         }
     }
 }

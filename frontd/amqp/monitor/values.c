@@ -96,7 +96,7 @@ static int append(const char *bytes, size_t size, void *out)
 void value_write(struct buf *out, json_t *value)
 {
     /* fails only without memory */
-    (void) json_dump_callback(value, append, out, JSON_COMPACT | JSON_REAL_PRECISION(16));
+    (void) json_dump_callback(value, append, out, JSON_COMPACT);
     json_decref(value);
 }
 

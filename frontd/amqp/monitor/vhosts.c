@@ -106,31 +106,53 @@ bool vhosts_source(struct manage_call *call)
 json_t *vhost_put_policy(const struct manage_call *call, const struct amqp_declared *object,
                          json_t *item)
 {
+    static const char *const fields[] = {"policy", "operator_policy"};
     LOCAL_BUF(room);
-    struct amqp_policy policy = amqp_policy_of(
-        listing_needs(call, "policy") ? vhost_settings(call) : span_of(""), object, &room);
-    if (policy.name.size != 0) {
-        value_set(item, "policy", value_of_text(policy.name));
+    struct span settings = listing_needs(call, "policy") ? vhost_settings(call) : span_of("");
+    for (size_t kind = 0; kind < 2; kind++) {
+        struct span name = amqp_policy_of(settings, object, kind != 0, &room).name;
+        if (name.size != 0) {
+            value_set(item, fields[kind], value_of_text(name));
+        }
     }
-    return value_of_table(policy.definition);
+    return value_of_table(amqp_policy_find(settings, object, &room));
 }
 
-bool policies_source(struct manage_call *call)
+/* In definitions, an operator policy is a parameter. */
+static json_t *policy_item(const struct manage_call *call, const struct amqp_policy *policy)
+{
+    json_t *item =
+        json_pack("{so so so sI}", "pattern", value_of_text(policy->pattern), "apply-to",
+                  value_of_text(policy->apply_to), "definition", value_of_table(policy->definition),
+                  "priority", (json_int_t) policy->priority);
+    if (policy->is_operators && call->is_export) {
+        item = json_pack("{ss so}", "component", "operator_policy", "value", item);
+    }
+    value_set(item, "vhost", value_of_text(buf_span(&call->vhost)));
+    value_set(item, "name", value_of_text(policy->name));
+    return item;
+}
+
+static bool list_policies(struct manage_call *call, bool are_operators)
 {
     LOCAL_BUF(room);
     struct span rest = auth_sees(manage_session(call), span_of(AMQP_RELAY_STREAM))
                            ? vhost_settings(call)
                            : span_of("");
     for (struct amqp_policy policy; amqp_policy_next(&rest, &room, &policy);) {
-        if (listing_wants(call, policy.name)) {
-            listing_add(call, json_pack("{so so so so so sI}", "vhost",
-                                        value_of_text(buf_span(&call->vhost)), "name",
-                                        value_of_text(policy.name), "pattern",
-                                        value_of_text(policy.pattern), "apply-to",
-                                        value_of_text(policy.apply_to), "definition",
-                                        value_of_table(policy.definition), "priority",
-                                        (json_int_t) policy.priority));
+        if (policy.is_operators == are_operators && listing_wants(call, policy.name)) {
+            listing_add(call, policy_item(call, &policy));
         }
     }
     return true;
+}
+
+bool policies_source(struct manage_call *call)
+{
+    return list_policies(call, false);
+}
+
+bool operator_policies_source(struct manage_call *call)
+{
+    return list_policies(call, true);
 }

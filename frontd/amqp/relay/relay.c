@@ -137,6 +137,7 @@ static void take_letters(struct relay *self, const struct gateway_answer *delive
                                            self->gateway.session->namespace_);
         letter->bytes = left - walk.batch.size;
         letter->sending.mark = barrier_mark(self->gateway.frontd->barrier);
+        letter->sending.lot = letter->offset;
         letter->sending.patience_ms = PATIENCE_MS;
         retries_recall(&self->post->retries, letter);
         sources_meet(&self->sources, letter);

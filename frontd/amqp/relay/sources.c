@@ -135,22 +135,28 @@ static void forget(struct sources *self, struct counted *counted)
     mem_free(hash64_remove(self->by_offset, counted->offset));
 }
 
-static bool has_waited(const struct letter *letter)
+/* A letter that was not tried yet also waits, if it is behind waiting letters of its source. */
+static bool has_waited(const struct sources *self, const struct letter *letter)
 {
-    return letter->kind == LETTER_DEAD && letter->has_source && letter->failed != 0;
+    if (letter->kind != LETTER_DEAD || !letter->has_source) {
+        return false;
+    }
+    const struct source *source = hash_get(self->by_name, letter->queue);
+    return letter->failed != 0 ||
+           (source != NULL && (source->letters != 0 || letter->offset < source->purged_end));
 }
 
 void sources_meet(struct sources *self, const struct letter *letter)
 {
     self->end = max_u64(self->end, letter->offset + 1);
-    if (has_waited(letter)) {
+    if (has_waited(self, letter)) {
         (void) source_of(self, letter); /* so that the answer is here in time */
     }
 }
 
 bool sources_judge(struct sources *self, struct letter *letter)
 {
-    if (!has_waited(letter)) {
+    if (!has_waited(self, letter)) {
         return true;
     }
     struct source *source = source_of(self, letter);
@@ -238,7 +244,8 @@ void sources_expire(struct sources *self)
         }
     }
     HASH_EACH (struct source, source, self->by_name) {
-        if (source->letters == 0 && !source->is_asking && source->reports_ms == UINT64_MAX) {
+        if (source->letters == 0 && !source->is_asking && source->reports_ms == UINT64_MAX &&
+            source->purged_end <= self->end) {
             mem_free(hash_remove(self->by_name, name_of(source)));
         }
     }

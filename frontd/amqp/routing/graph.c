@@ -29,7 +29,7 @@ static void hub_describe(struct amqp_hub *hub, const struct amqp_declared *excha
     hub->delays = amqp_exchange_delays(exchange);
     hub->ends_unbound = exchange->is_auto_delete && exchange->binds != 0;
     buf_set(&hub->alternate, amqp_exchange_alternate(exchange));
-    buf_set(&hub->arguments, exchange->arguments);
+    buf_set(&hub->arguments, hub->matching == AMQP_BY_HASH ? exchange->arguments : span_of(""));
 }
 
 static void hub_describe_unstored(struct amqp_hub *hub)
@@ -143,7 +143,7 @@ static void links_add(struct amqp_graph *self, struct amqp_end *destination, str
             continue;
         }
         struct amqp_link *link = link_new(buf_span(&identity), line, &binding);
-        link->next_equal = hash_remove(self->links, link->identity);
+        link->next_equal = equal != NULL ? hash_remove(self->links, link->identity) : NULL;
         (void) hash_put(self->links, link->identity, link); /* the key was just removed */
         link->source = hub_ensure(self, namespace_, binding.source);
         link->destination = destination;

@@ -18,6 +18,7 @@ struct amqp_routes {
     struct amqp_graph *graph;
     uint64_t search_count;
     uint64_t weighing_count;
+    uint64_t lot;        /* of the message */
     struct buf targets;  /* struct amqp_target */
     struct buf delayers; /* struct span */
     struct buf keys;     /* struct span: the message's key, CC and BCC */
@@ -204,21 +205,24 @@ static void on_key(void *ud, struct amqp_key *key)
 }
 
 /* As on RabbitMQ, only the first binding to a destination gives it a weight. */
-static void follow_hash(struct amqp_routes *self, const struct amqp_hub *hub,
-                        const struct amqp_message *message)
+static void follow_one(struct amqp_routes *self, const struct amqp_hub *hub,
+                       const struct amqp_message *message)
 {
-    uint64_t hash = amqp_hash_message(buf_span(&hub->arguments), message);
+    uint64_t hash = hub->matching == AMQP_BY_CHANCE
+                        ? hash_bytes(hub->name, self->lot)
+                        : amqp_hash_message(buf_span(&hub->arguments), message);
     uint64_t weighing = ++self->weighing_count;
     struct amqp_end *best = NULL;
     double best_score = 0;
     LIST_EACH (const struct amqp_link, link, &hub->links, of_source) {
         struct amqp_end *end = link->destination;
         const struct amqp_hub *next = hub_of(end);
-        if (end->weighing == weighing || link->weight <= 0 || (next != NULL && !next->exists)) {
+        double weight = hub->matching == AMQP_BY_HASH ? link->weight : 1;
+        if (end->weighing == weighing || weight <= 0 || (next != NULL && !next->exists)) {
             continue;
         }
         struct span name = next != NULL ? next->stored->name : end->target.stream->name;
-        double score = amqp_hash_score(hash, name, next != NULL, link->weight);
+        double score = amqp_hash_score(hash, name, next != NULL, weight);
         if (score > best_score) {
             best = end;
             best_score = score;
@@ -235,8 +239,8 @@ static void follow_links(struct amqp_routes *self, struct amqp_hub *hub,
 {
     const struct amqp_search search = {self->search_count, on_key, self};
     const struct span *keys = (const void *) self->keys.data;
-    if (hub->matching == AMQP_BY_HASH) {
-        follow_hash(self, hub, message);
+    if (amqp_matching_chooses_one(hub->matching)) {
+        follow_one(self, hub, message);
         return;
     }
     if (hub->matching == AMQP_BY_KEY || hub->matching == AMQP_BY_TOPIC) {
@@ -306,9 +310,11 @@ static struct amqp_route route_by_names(struct amqp_routes *self, struct span na
 }
 
 struct amqp_route amqp_routes_find(struct amqp_routes *self, struct span namespace_,
-                                   struct span exchange, const struct amqp_message *message)
+                                   struct span exchange, const struct amqp_message *message,
+                                   uint64_t lot)
 {
     self->search_count++;
+    self->lot = lot;
     buf_reset(&self->targets);
     buf_reset(&self->delayers);
     buf_reset(&self->fields);

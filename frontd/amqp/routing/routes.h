@@ -30,9 +30,11 @@ struct amqp_route {
     bool is_complete;
 };
 
-/* Route by the message's key, CC, BCC and headers, beginning at `exchange`. */
+/* Route by the message's key, CC, BCC and headers, beginning at `exchange`. Random
+ * exchanges choose by `lot`, so a message that is routed again gets the same queue. */
 struct amqp_route amqp_routes_find(struct amqp_routes *self, struct span namespace_,
-                                   struct span exchange, const struct amqp_message *message);
+                                   struct span exchange, const struct amqp_message *message,
+                                   uint64_t lot);
 
 /* The queue of this name, or else the native stream, unless that is the server's own; or NULL. */
 const struct catalog_stream *amqp_routes_stream(struct amqp_routes *self, struct span namespace_,

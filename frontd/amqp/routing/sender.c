@@ -251,7 +251,7 @@ static bool route(struct amqp_sender *self, const struct amqp_sending *sending, 
         return false;
     }
     *ret_route = amqp_routes_find(self->routing->routes, self->client->session->namespace_,
-                                  sending->exchange, &sending->message);
+                                  sending->exchange, &sending->message, sending->lot);
     return !may_use_cache || ret_route->is_complete ||
            amqp_holds_may_route(holds, sending->mark, &self->waiter);
 }

@@ -135,8 +135,6 @@ const char *web_condition_problem(const struct web_client *self);
 /* The same: a header Railgun-... that a change would ignore, as it is unknown to the route, or
  * repeated. NULL: there is none. */
 const char *web_unused_header(const struct web_client *self);
-/* Append the text with its %XX decoded, and a NUL. Returns false for a wrong %XX, or %00. */
-bool web_decode(struct buf *out, struct span text, bool is_query);
 
 /* --- admit.c --- */
 

@@ -157,6 +157,9 @@ void web_ask_parts(struct web_call *call, uint32_t channel, uint32_t type, struc
 /* Set the call's events, and let `ud` be zeroed memory that is freed after on_end. Returns `ud`. */
 void *web_use_state(struct web_call *call, const struct web_events *events, size_t size);
 
+/* Append the text with its %XX decoded, and a NUL. Returns false for a wrong %XX, or %00. */
+bool web_decode(struct buf *out, struct span text, bool is_query);
+
 /* --- the response --- */
 
 /* Add a header before the response begins. Control characters in the value are percent-encoded.

@@ -244,7 +244,7 @@ TEST(only_the_matching_policy_with_the_highest_priority_applies)
     static const char *const rows[][2] = {
         {"jobs.a", "expires=3"},
         {"amq.gen-1", "expires=1"},
-        {"jobs.lazy", ""},
+        {"jobs.lazy", "queue-mode=lazy ha-mode=all"},
         {"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!", "expires=3"},
     };
     LOCAL_BUF(gateway);
@@ -253,6 +253,7 @@ TEST(only_the_matching_policy_with_the_highest_priority_applies)
     ck_assert(policy_add(&gateway, "^(?!amq\\.)", "queues", 0, "expires=3"));
     ck_assert(policy_add(&gateway, "lazy", "classic_queues", 1, "queue-mode=lazy ha-mode=all"));
     ck_assert(policy_add(&gateway, "jobs", "quorum_queues", 2, "expires=4"));
+    ck_assert(policy_add(&gateway, "^jobs", "queues", 9, "expires=6 delivery-limit=5"));
     ck_assert(policy_add(&gateway, "(a+)+a$", "all", 3, "expires=5")); /* it would never finish */
     ck_assert(!policy_add(&gateway, "(", "all", 4, ""));
     ck_assert(!policy_add(&gateway, ".", "all", 4, "federation-upstream=far"));

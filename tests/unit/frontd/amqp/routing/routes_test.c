@@ -74,7 +74,7 @@ static struct amqp_route find(struct vhost *self, const char *exchange, const ch
                               struct span headers)
 {
     const struct amqp_message message = {.key = span_of(key), .properties[AMQP_HEADERS] = headers};
-    return amqp_routes_find(self->routes, span_of("shop"), span_of(exchange), &message);
+    return amqp_routes_find(self->routes, span_of("shop"), span_of(exchange), &message, 0);
 }
 
 /* --- the model: a key has one letter for each word, and '_' is an empty word --- */
