@@ -35,7 +35,8 @@ var plots = map[string]func(*story){
 	"replies": replyStory, "monitor": monitorStory, "differences": differenceStory,
 	"prefetch": prefetchStory, "bursts": burstStory, "standby": standbyStory, "hash": hashStory,
 	"rounds": roundStory, "typed": typedStory, "uploads": uploadStory, "logins": loginStory,
-	"bindings": bindingStory, "random": randomStory,
+	"evictions": evictionStory, "bindings": bindingStory, "random": randomStory,
+	"api": apiStory,
 }
 
 // judge plays the stories on so many nodes. A script may have been noted before RabbitMQ had done

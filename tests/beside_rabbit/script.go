@@ -77,6 +77,12 @@ func readAnswer(answer any, hasOrder bool) facts {
 		}
 		f.put("count", len(v))
 	case object:
+		if none, isList := v["properties"].([]any); isList && len(none) == 0 {
+			v["properties"] = object{} // RabbitMQ writes an empty object as a list
+		}
+		if v["name"] == "" {
+			delete(v, "policy") // it has no effect on the default exchange
+		}
 		for name := range strings.FieldsSeq(scriptFields) {
 			if value := v[name]; value != nil {
 				f.putTyped(name, value)

@@ -323,7 +323,7 @@ def test_definitions_go_out_and_come_back(node: Node) -> None:
         "policies": {"name": "short", "pattern": "", "apply-to": "queues", "priority": 0,
                      "definition": {"max-length": 5}},
         "queues": {"name": "jobs ü", "type": "classic", "durable": True, "auto_delete": False,
-                   "arguments": {"x-max-priority": 3}},
+                   "arguments": {"x-max-priority": 3, "x-queue-type": "classic"}},
         "exchanges": {"name": "in", "type": "topic", "durable": True, "auto_delete": False,
                       "internal": False, "arguments": {}},
         "bindings": {"source": "in", "destination": "jobs ü", "destination_type": "queue",
@@ -432,8 +432,8 @@ def test_queues_in_definitions_get_the_default_type_and_keep_their_arguments(nod
     for _ in range(2):
         api("POST definitions", 204, content)
     assert {each["name"]: each["arguments"] for each in api("queues/typed")} == {
-        "plain": {**arguments, "x-queue-type": "quorum"}, "classic": {},
-        "wordy": {"x-queue-type": "quorum"}}
+        "plain": {**arguments, "x-queue-type": "quorum"},
+        "classic": {"x-queue-type": "classic"}, "wordy": {"x-queue-type": "quorum"}}
 
 
 def test_a_filter_may_look_ahead_and_behind(node: Node) -> None:

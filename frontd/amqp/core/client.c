@@ -172,7 +172,8 @@ static bool client_dismiss(void *ud, const char *detail)
     if (self->stage != AMQP_SERVES) {
         return false;
     }
-    amqp_close(self, AMQP_CONNECTION_FORCED, 0, detail);
+    amqp_close(self, AMQP_CONNECTION_FORCED, 0,
+               STR_FORMAT(200, "Closed via management plugin: %s", detail)); /* RabbitMQ's words */
     advance(self, AMQP_ENDS_CHANNELS);
     return true;
 }

@@ -82,7 +82,13 @@ static struct destination of_path(const struct manage_call *call)
 static void put_properties(struct buf *out, const struct amqp_binding *binding)
 {
     LOCAL_BUF(line);
-    value_escape(out, binding->key);
+    for (size_t i = 0; i < binding->key.size; i++) {
+        if (binding->key.data[i] == ' ') {
+            buf_append_byte(out, '+');
+        } else {
+            value_escape(out, span_make(binding->key.data + i, 1));
+        }
+    }
     if (binding->arguments.size != 0) {
         amqp_binding_put(&line, binding);
         buf_printf(out, "~%" PRIx64, hash_bytes(buf_span(&line), 0));
@@ -91,11 +97,12 @@ static void put_properties(struct buf *out, const struct amqp_binding *binding)
     }
 }
 
-/* Scripts also give the bare routing key as PROPERTIES. With % or ~, that text could be the
+/* Scripts also give the bare routing key as PROPERTIES. With %, + or ~, that text could be the
  * `properties_key` of another binding. */
 static bool may_be_bare_key(struct span properties)
 {
     return span_find(properties, '%') == properties.size &&
+           span_find(properties, '+') == properties.size &&
            span_find(properties, '~') == properties.size;
 }
 
@@ -266,7 +273,7 @@ static struct span candidates_of(const struct manage_call *call, struct line_set
     LOCAL_BUF(key);
     struct span properties = manage_param(call, "PROPERTIES");
     if (lines == NULL || span_find(properties, '~') != properties.size ||
-        !web_decode(&key, properties, false)) {
+        !web_decode(&key, properties, true)) {
         return line_set_text(lines);
     }
     amqp_binding_put(room, &(struct amqp_binding){.source = exchanges_param(call, "SOURCE"),

@@ -140,6 +140,9 @@ static void take_exception(struct manage_call *call, const struct amqp_method *m
                       : method->code == AMQP_NOT_FOUND                                        ? 404
                       : method->code == AMQP_CONNECTION_FORCED                                ? 503
                                                                                               : 400;
+    if (strstr(text, "cannot publish to internal exchange") != NULL) {
+        status = 400; /* no right is missing */
+    }
     fail(call, status, dash != NULL ? dash + strlen(" - ") : text);
 }
 

@@ -72,6 +72,12 @@ static json_t *queue_item(const struct manage_call *call, const struct catalog_s
                              queue.is_durable, "auto_delete", queue.is_auto_delete, "exclusive",
                              queue.owner.size != 0, "arguments", value_of_table(queue.arguments),
                              "state", "running", "node", probes_node_name(stream->home));
+    value_set(item, "internal", json_false());
+    value_set(json_object_get(item, "arguments"), "x-queue-type",
+              json_incref(json_object_get(item, "type")));
+    if (call->is_export && web_param(call->web, "VHOST") != NULL) {
+        (void) json_object_del(item, "type"); /* RabbitMQ exports it only for a whole cluster */
+    }
     value_set(item, "effective_policy_definition", vhost_put_policy(call, &queue, item));
     if (amqp_queue_is_quorum(&queue)) {
         value_set(item, "delivery_limit", delivery_limit_of(call, stream));

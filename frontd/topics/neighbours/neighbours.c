@@ -184,6 +184,7 @@ static void neighbour_destroy(struct neighbour **self)
 /* Connect to the first frontd of each node now. The others are connected when they are needed. */
 void neighbours_nodes_changed(struct neighbours *self)
 {
+    const struct settings *settings = self->frontd->settings;
     uint32_t node = 0;
     int old;
     while ((old = numbers_find_removed(&self->frontd->frontds, self->frontd->bus)) >= 0 &&
@@ -194,7 +195,8 @@ void neighbours_nodes_changed(struct neighbours *self)
     }
     while ((node = bus_next_node(self->frontd->bus, node)) != 0) {
         neighbours_meet(self, numbers_get(&self->frontd->frontds, name_make(node, 0)));
-        if (self->frontd->settings->kafka.is_enabled && self->own > 0) { /* shows live brokers */
+        /* Kafka's gateway shows live brokers, and AMQP's the connections of all gateways. */
+        if ((settings->kafka.is_enabled || settings->amqp.is_enabled) && self->own > 0) {
             neighbours_meet(
                 self, numbers_get(&self->frontd->frontds, name_make(node, (unsigned) self->own)));
         }
