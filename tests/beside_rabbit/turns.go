@@ -14,8 +14,12 @@ func standbyStory(s *story) {
 	var workers []*channel
 	for _, priority := range s.Perm(3) {
 		c := s.connect().channel()
-		c.qos(s.IntN(prefetchMax+1), false)
-		c.consume(jobs, flags{NoAck: s.oneIn(8)}, table{"x-priority": priority - 1})
+		prefetch, noAck := s.IntN(prefetchMax+1), s.oneIn(8)
+		if noAck && args != nil {
+			prefetch = 0 // else RabbitMQ's timing decides when this consumer has room again
+		}
+		c.qos(prefetch, false)
+		c.consume(jobs, flags{NoAck: noAck}, table{"x-priority": priority - 1})
 		workers = append(workers, c)
 	}
 	publish := func() {
