@@ -422,7 +422,8 @@ def test_a_right_for_the_root_vhost_never_reaches_another_one(node: Node) -> Non
 
 
 def test_queues_in_definitions_get_the_default_type_and_keep_their_arguments(node: Node) -> None:
-    api, arguments = Caller(node), {"x-delivery-limit": 3, "x-owner": "billing"}
+    api = Caller(node)
+    arguments: dict[str, object] = {"x-delivery-limit": 3, "x-owner": "billing"}
     content = {
         "vhosts": [{"name": "typed", "default_queue_type": "quorum"}],
         "queues": [{"vhost": "typed", "name": "plain", "arguments": arguments},
@@ -432,7 +433,7 @@ def test_queues_in_definitions_get_the_default_type_and_keep_their_arguments(nod
     for _ in range(2):
         api("POST definitions", 204, content)
     assert {each["name"]: each["arguments"] for each in api("queues/typed")} == {
-        "plain": {**arguments, "x-queue-type": "quorum"},
+        "plain": arguments | {"x-queue-type": "quorum"},
         "classic": {"x-queue-type": "classic"}, "wordy": {"x-queue-type": "quorum"}}
 
 
@@ -451,13 +452,14 @@ def test_an_operator_policy_limits_the_other_policy(node: Node) -> None:
 
     api = Caller(node)
     usual = {"max-length": 9, "message-ttl": 60000, "overflow": "drop-head"}
-    limits = {"max-length": 1, "message-ttl": 90000, "overflow": "reject-publish"}
+    limits: dict[str, object] = {"max-length": 1, "message-ttl": 90000,
+                                 "overflow": "reject-publish"}
     api("PUT vhosts/capped", 201)
     api("PUT queues/capped/jobs", 201)
     api("PUT policies/capped/all", 201, pattern="", definition=usual)
     api("PUT operator-policies/capped/all", 400, pattern="", definition={"alternate-exchange": "a"})
     api("PUT operator-policies/capped/all", 201, pattern="", definition=limits)
-    assert effective() == {**limits, "message-ttl": 60000}
+    assert effective() == limits | {"message-ttl": 60000}
     assert api("policies/capped/all")["definition"] == usual
     with channel_of(node, "capped") as channel:
         channel.basic_publish("", "jobs", "first")

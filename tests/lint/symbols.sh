@@ -16,8 +16,8 @@ for library in czmq zmq protobuf-c db config curl cjose jansson glib-2.0 isal cr
 done | sort -u > "$theirs"
 [ -s "$ours" ] || { echo "symbols: nothing to check below $1"; exit 1; }
 [ "$(wc -l < "$theirs")" -gt 2000 ] || { echo "symbols: the libraries' symbols were not found"; exit 1; }
-# common/run/descriptors.c replaces accept4 on purpose, also for libzmq.
-common=$(comm -12 "$ours" "$theirs" | grep -vx accept4 || true)
+# common/run/descriptors.c and common/store/cached_pid.c replace a function each, also for libzmq.
+common=$(comm -12 "$ours" "$theirs" | grep -vx -e accept4 -e getpid || true)
 if [ -n "$common" ]; then
     echo "also exported by a linked library, choose another name:"; echo "$common"; exit 1
 fi

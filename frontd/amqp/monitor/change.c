@@ -182,7 +182,9 @@ static void try_access(struct manage_call *call, struct users *users, struct spa
     if (error == 0) {
         error = users_decide(users, request, 0, CLUSTER_LEVEL_NEWEST, &change, &problem);
     }
-    error = error != 0 ? error : users_apply(users, buf_span(&change));
+    if (error == 0) {
+        error = users_apply(users, buf_span(&change));
+    }
     if (error != 0) {
         manage_refuse(call, 400, "user '%s': %s", STR_ESCAPE(300, access_view(body).user),
                       problem != NULL ? problem : err_text(error));
