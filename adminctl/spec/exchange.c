@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/minmax.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_show.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -10,6 +11,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
+#include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
@@ -107,7 +109,42 @@ static int exchange_ls(struct ctl *ctl)
     return ask_list(ctl, &request, "list exchanges", put_exchange);
 }
 
-static void put_info(const struct ctl *ctl, struct output *out, const Railgun__ExchangeInfo *info)
+struct destinations {
+    struct output *out;
+    struct buf source; /* the exchange's name for AMQP's clients */
+    bool are_exchanges;
+};
+
+static int put_destination(void *ud, const Railgun__ListItem *item)
+{
+    const struct destinations *self = ud;
+    const struct amqp_shown shown = amqp_shown_of(item->name, item->spec);
+    amqp_show_bindings_from(self->out, &shown, self->are_exchanges, buf_span(&self->source));
+    return 0;
+}
+
+/* A binding is stored with its destination, so all of these are searched. */
+static int put_destinations(struct ctl *ctl, struct output *out, const struct amqp_shown *exchange)
+{
+    struct destinations self = {.out = out};
+    const Railgun__List streams = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                   WITH(routes, true)};
+    const Railgun__List exchanges = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
+                                     WITH(details, true)};
+    amqp_name_decode(&self.source, span_or_empty(exchange->native),
+                     span_or_empty(exchange->gateway));
+    output_list(out, "destinations");
+    int result = namespaces_walk(ctl, &streams, ctl->what, put_destination, &self);
+    self.are_exchanges = true;
+    if (result == 0) {
+        result = namespaces_walk(ctl, &exchanges, ctl->what, put_destination, &self);
+    }
+    output_end(out);
+    buf_release(&self.source);
+    return result;
+}
+
+static int put_info(struct ctl *ctl, struct output *out, const Railgun__ExchangeInfo *info)
 {
     LOCAL_BUF(name);
     struct amqp_shown shown = {.native = info->name};
@@ -136,7 +173,9 @@ static void put_info(const struct ctl *ctl, struct output *out, const Railgun__E
     }
     output_end(out);
     (listing_is_short(ctl) ? amqp_show_fields : amqp_show)(out, &shown);
+    int result = amqp_show_type(&shown).size != 0 ? put_destinations(ctl, out, &shown) : 0;
     output_end(out);
+    return result;
 }
 
 static int exchange_info(struct ctl *ctl)
@@ -154,11 +193,16 @@ static int exchange_info(struct ctl *ctl)
         return ctl_fail(ctl, RG_ERR_PROTOCOL, "the answer is incomplete", "cannot %s", ctl->what);
     }
     struct output *out = output_new(ctl->format);
-    put_info(ctl, out, answer->exchange);
+    result = put_info(ctl, out, answer->exchange);
+    if (result != 0) {
+        output_discard(&out);
+        return result;
+    }
     listing_set_form(ctl,
                      "name:? description:? type flags arguments:? policy:? "
                      "subscriptions:n live_topics:n published:n delivered:n "
-                     "unmatched:n dropped:n refused:n? queued:n? requests:n? groups:? bindings");
+                     "unmatched:n dropped:n refused:n? queued:n? requests:n? groups:? bindings "
+                     "destinations");
     return report_end(&out);
 }
 

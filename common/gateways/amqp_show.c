@@ -1,6 +1,8 @@
 /* amqp_show: see the header. Must never show two streams under one name. */
 #include "common/gateways/amqp_show.h"
 
+#include <inttypes.h>
+
 #include "common/base/json.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
@@ -168,4 +170,88 @@ void amqp_show_item(struct output *out, const Railgun__ListItem *item)
         (shown.is_queue || shown.gateway != NULL || shown.bindings != NULL)) {
         amqp_show(out, &shown);
     }
+}
+
+void amqp_show_bindings_from(struct output *out, const struct amqp_shown *self, bool is_exchange,
+                             struct span source)
+{
+    LOCAL_BUF(room);
+    LOCAL_BUF(name);
+    struct span lines = span_or_empty(self->bindings);
+    amqp_show_name(&name, self);
+    for (struct amqp_binding binding; amqp_binding_next(&lines, &room, &binding);) {
+        if (span_equal(binding.source, source)) {
+            output_object(out, NULL);
+            output_text(out, "destination", buf_span(&name));
+            output_text(out, "kind",
+                        span_of(is_exchange      ? "exchange"
+                                : self->is_queue ? "queue"
+                                                 : "stream"));
+            add_as(out, "key", binding.key, put_text);
+            add_as(out, "arguments", binding.arguments, put_table);
+            output_end(out);
+        }
+    }
+}
+
+/* --- messages --- */
+
+const struct amqp_property_form amqp_property_forms[AMQP_PROPERTY_COUNT] = {
+    {"content_type", 0}, {"content_encoding", 0}, {"headers", 0},  {"delivery_mode", 1},
+    {"priority", 1},     {"correlation_id", 0},   {"reply_to", 0}, {"expiration", 0},
+    {"message_id", 0},   {"timestamp", 8},        {"type", 0},     {"user_id", 0},
+    {"app_id", 0},       {"cluster_id", 0},
+};
+
+static bool has_header(const struct batch_record *record, struct span wanted)
+{
+    struct span rest = record->raw;
+    for (struct span name, value; batch_header_next(&rest, &name, &value) == 1;) {
+        if (span_equal(name, wanted)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void put_other_headers(struct buf *out, struct span table, const struct batch_record *record)
+{
+    LOCAL_BUF(others);
+    struct amqp_value value;
+    for (struct span name; amqp_table_next(&table, &name, &value);) {
+        if (!has_header(record, name)) {
+            amqp_put_field(&others, name, value);
+        }
+    }
+    put_table(out, buf_span(&others));
+}
+
+void amqp_show_record(struct buf *json, const struct batch_record *record)
+{
+    LOCAL_BUF(room);
+    LOCAL_BUF(text);
+    if (!has_header(record, span_of("amqp"))) {
+        return;
+    }
+    const struct amqp_message message = amqp_message_of_record(record, span_of(""), &room);
+    put_text(&text, message.exchange);
+    buf_append_text(json, ", \"amqp\": {\"exchange\": ");
+    json_quoted(json, buf_span(&text));
+    for (size_t i = 0; i < AMQP_PROPERTY_COUNT; i++) {
+        const struct amqp_property_form *form = &amqp_property_forms[i];
+        struct amqp_reader value = {.rest = message.properties[i]};
+        buf_reset(&text);
+        if (i == AMQP_HEADERS) {
+            put_other_headers(&text, value.rest, record);
+        } else if (form->number_size != 0 && value.rest.data != NULL) {
+            buf_printf(&text, "%" PRIu64, amqp_read_number(&value, form->number_size));
+        } else {
+            put_text(&text, value.rest);
+        }
+        if (text.size != 0) {
+            buf_printf(json, ", \"%s\": ", form->name);
+            json_quoted(json, buf_span(&text));
+        }
+    }
+    buf_append_byte(json, '}');
 }

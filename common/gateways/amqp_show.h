@@ -2,6 +2,7 @@
 #ifndef COMMON_GATEWAYS_AMQP_SHOW_H
 #define COMMON_GATEWAYS_AMQP_SHOW_H
 
+#include "common/gateways/amqp_message.h"
 #include "common/show/output.h"
 #include "common/wire/client.pb-c.h"
 
@@ -30,5 +31,19 @@ void amqp_show_fields(struct output *out, const struct amqp_shown *self);
 void amqp_show(struct output *out, const struct amqp_shown *self);
 /* amqp_show for the item of a list, only in JSON. */
 void amqp_show_item(struct output *out, const Railgun__ListItem *item);
+/* Add a row for each binding from the exchange `source` to this queue, stream or exchange. */
+void amqp_show_bindings_from(struct output *out, const struct amqp_shown *self, bool is_exchange,
+                             struct span source);
+
+/* --- messages --- */
+
+extern const struct amqp_property_form {
+    const char *name;    /* RabbitMQ's */
+    uint8_t number_size; /* 0: it is a text, or the headers */
+} amqp_property_forms[AMQP_PROPERTY_COUNT];
+
+/* If an AMQP client has published the record, append `, "amqp": {…}` with its exchange and its
+ * properties as texts. `headers` has only those that are not among the record's own. */
+void amqp_show_record(struct buf *json, const struct batch_record *record);
 
 #endif

@@ -6,7 +6,9 @@ import shlex
 import socket
 import subprocess
 from pathlib import Path
+from typing import Any
 from unittest.mock import patch
+from urllib.request import urlopen
 
 import pika  # type: ignore[import]
 from amqp_monitor_test import channel_of, get
@@ -83,7 +85,12 @@ def test_queues_and_exchanges_are_shown_and_named_as_their_clients_do(node: Node
         assert "mail@ä 2 1 0 classic durable x-max-length=9" in at_terminal(node, "queues")
         assert "mail@ä queue 3" in at_terminal(node, "stream", "ls")
         assert "Shop:Orders topic" in at_terminal(node, "es", "ls")
-        assert "Shop:Orders type topic" in at_terminal(node, "es", "info", "Shop:Orders")
+        channel.exchange_declare("audit", "fanout")
+        channel.exchange_bind("audit", "Shop:Orders", "#")
+        info = at_terminal(node, "es", "info", "Shop:Orders")
+        assert "Shop:Orders type topic" in info, info
+        assert "mail@ä queue order.* audit exchange #" in info, info
+        channel.exchange_delete("audit")
         info = at_terminal(node, "stream", "info", "mail@ä")
         assert "ready 2 held 1 consumers 0" in info and "Shop:Orders order.*" in info, info
         amqp = json.loads(node.adminctl("stream", "info", "mail@ä", "-o", "json"))["amqp"]
@@ -96,6 +103,25 @@ def test_queues_and_exchanges_are_shown_and_named_as_their_clients_do(node: Node
     node.adminctl("stream", "delete", "mail@ä", "--yes", "mail@ä")
     node.adminctl("es", "delete", "Shop:Orders", "--yes", "Shop:Orders")
     assert json.loads(node.adminctl("queue", "ls", "-o", "json")) == []
+
+
+def test_http_shows_the_properties_of_a_message_by_name(node: Node) -> None:
+    def read(query: str) -> list[Any]:
+        port = (node.dir / "run/frontd-0.port").read_text().strip()
+        with urlopen(f"http://127.0.0.1:{port}/v1/streams/named/records{query}") as answer:
+            return [json.loads(line).get("amqp") for line in answer]
+
+    properties = pika.BasicProperties(correlation_id="request-1", message_id=b"\xff", timestamp=7,
+                                      headers={"plain": "text", "tries": 2})
+    with channel_of(node) as channel:
+        channel.queue_declare("named")
+        channel.queue_bind("named", "amq.fanout")
+        channel.basic_publish("amq.fanout", "", b"job", properties)
+        node.adminctl("pub", "named", "native")
+        assert read("") == [None, None]
+        assert read("?amqp") == [{"exchange": "amq.fanout", "headers": "tries=2", "timestamp": "7",
+                                  "correlation_id": "request-1", "message_id": r'"\xff"'}, None]
+        channel.queue_delete("named")
 
 
 def test_each_shown_name_is_text_and_leads_to_its_own_queue(node: Node) -> None:

@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/gateways/amqp_show.h"
 
 #include "frontd/session/auth.h"
 
@@ -120,27 +121,18 @@ void exchange_delete(struct manage_call *call)
 
 /* --- properties --- */
 
-static const struct property {
-    const char *name;
-    uint8_t number_size; /* 0: it is a text, or the headers */
-} properties[AMQP_PROPERTY_COUNT] = {
-    {"content_type", 0}, {"content_encoding", 0}, {"headers", 0},  {"delivery_mode", 1},
-    {"priority", 1},     {"correlation_id", 0},   {"reply_to", 0}, {"expiration", 0},
-    {"message_id", 0},   {"timestamp", 8},        {"type", 0},     {"user_id", 0},
-    {"app_id", 0},       {"cluster_id", 0},
-};
-
 static json_t *properties_of(const struct amqp_message *message)
 {
     json_t *object = json_object();
     for (size_t i = 0; i < AMQP_PROPERTY_COUNT; i++) {
         struct amqp_reader value = {.rest = message->properties[i]};
         if (value.rest.data != NULL) {
-            value_set(object, properties[i].name,
-                      i == AMQP_HEADERS ? value_of_table(value.rest)
-                      : properties[i].number_size != 0
-                          ? value_of_number(amqp_read_number(&value, properties[i].number_size))
-                          : value_of_text(value.rest));
+            value_set(
+                object, amqp_property_forms[i].name,
+                i == AMQP_HEADERS ? value_of_table(value.rest)
+                : amqp_property_forms[i].number_size != 0
+                    ? value_of_number(amqp_read_number(&value, amqp_property_forms[i].number_size))
+                    : value_of_text(value.rest));
         }
     }
     return object;
@@ -149,7 +141,7 @@ static json_t *properties_of(const struct amqp_message *message)
 /* Append a property as it is on the wire, without its length. Returns false if it was refused. */
 static bool put_property(struct manage_call *call, json_t *given, size_t index, struct buf *out)
 {
-    const struct property *property = &properties[index];
+    const struct amqp_property_form *property = &amqp_property_forms[index];
     const json_t *value = json_object_get(given, property->name);
     uint64_t number = 0;
     if (index == AMQP_HEADERS) {
@@ -178,7 +170,7 @@ static bool read_properties(struct manage_call *call, struct buf *room,
     size_t starts[AMQP_PROPERTY_COUNT + 1] = {0};
     bool is_given[AMQP_PROPERTY_COUNT];
     for (size_t i = 0; i < AMQP_PROPERTY_COUNT; i++) {
-        const json_t *value = json_object_get(given, properties[i].name);
+        const json_t *value = json_object_get(given, amqp_property_forms[i].name);
         is_given[i] = value != NULL && !json_is_null(value);
         if (is_given[i] && !put_property(call, given, i, room)) {
             return false;

@@ -70,6 +70,7 @@ struct reader {
     bool seeks_to; /* the open Read only finds that offset; then it begins at `from` */
     struct position from;
     bool is_newest_first;
+    bool shows_amqp;
     bool is_events;
     bool may_wait;            /* JSON Lines: for the first record */
     struct wheel_timer timer; /* ends that wait */
@@ -138,6 +139,9 @@ static void page_write(const struct read_ok_view *page, struct reader *reader, s
             buf_append_text(out, "\ndata: ");
         }
         record_json_write(out, offset, walk.ts_us, &walk.record);
+        if (reader->shows_amqp) {
+            api_add_amqp(out, &walk.record);
+        }
         if (events_of != NULL) {
             buf_append_byte(out, '\n');
         }
@@ -167,6 +171,7 @@ static void reader_begin_topic(struct reader *self, struct position from)
 {
     struct api_topic_reader *topic = &self->topic;
     self->is_of_topic = true;
+    topic->shows_amqp = self->shows_amqp;
     if (web_param(self->call, "to") != NULL || self->is_newest_first) {
         web_fail(self->call, ERR_BAD_REQUEST,
                  "to and newest_first need a single partition, such as NAME._p0");
@@ -650,6 +655,7 @@ static void read_records(struct web_call *call)
     uint64_t wait_ms = 0;
     if (!read_from(self, &self->from) || !read_stream_id(self) || !api_check_keys(call) ||
         !read_keys(self) || !web_param_number(call, "limit", UINT64_MAX, &self->left) ||
+        !web_param_flag(call, "amqp", &self->shows_amqp) ||
         !web_param_duration(call, "wait", WAIT_MS_MAX, &wait_ms)) {
         return;
     }
@@ -689,7 +695,7 @@ static void *readers_open(struct frontd *frontd)
 
 static const struct web_route routes[] = {
     {"GET", "/v1/streams/{stream}/records", read_records,
-     "from to stream_id limit wait filter key last_per_key newest_first lastEventId", 0},
+     "from to stream_id limit wait filter key last_per_key newest_first amqp lastEventId", 0},
     {0},
 };
 

@@ -6,6 +6,7 @@
 #include "common/base/hex.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/gateways/amqp_show.h"
 #include "common/show/record_json.h"
 #include "common/wire/fields.h"
 
@@ -69,6 +70,9 @@ static void write_page(struct api_topic_reader *self, const struct read_ok_view 
         buf_append_text(out, !self->is_events ? "" : is_first ? "data: " : "\ndata: ");
         record_json_write(out, walk.offset, walk.ts_us, &walk.record);
         api_add_partition(out, page->partition);
+        if (self->shows_amqp) {
+            api_add_amqp(out, &walk.record);
+        }
     }
     if (self->is_events) {
         buf_append_text(out, "id: ");
@@ -135,6 +139,13 @@ void api_add_partition(struct buf *line, uint32_t partition)
 {
     line->size -= strlen("}\n");
     buf_printf(line, ", \"partition\": %u}\n", partition);
+}
+
+void api_add_amqp(struct buf *line, const struct batch_record *record)
+{
+    line->size -= strlen("}\n");
+    amqp_show_record(line, record);
+    buf_append_text(line, "}\n");
 }
 
 const struct catalog_stream *api_stream_of(const struct web_call *call)

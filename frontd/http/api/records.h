@@ -53,8 +53,12 @@ const struct catalog_stream *api_stream_of(const struct web_call *call);
 bool api_names_topic(const struct web_call *call);
 /* Add the member `partition` to the JSON object in the last line. */
 void api_add_partition(struct buf *line, uint32_t partition);
+/* The same for the field "amqp", if the record is an AMQP message. */
+struct batch_record;
+void api_add_amqp(struct buf *line, const struct batch_record *record);
 
 struct api_topic_reader {
+    bool shows_amqp;
     /* set by read.c */
     struct position from;
     struct uuid stream_id; /* nil: any */

@@ -134,7 +134,7 @@ interface Exchange {
 interface Message {
   offset?: number; ts_us?: number; topic?: string; id?: string; id_base64?: string; key?: string;
   key_base64?: string; payload?: string; payload_base64?: string; is_null?: boolean;
-  ttl_ms?: number; priority?: number; partition?: number;
+  ttl_ms?: number; priority?: number; partition?: number; amqp?: Record<string, string>;
   headers?: { name?: string; name_base64?: string; value?: string; value_base64?: string }[];
 }
 

@@ -88,8 +88,10 @@ export function messageContent(message) {
     ["Message ID", textOr(message.id, message.id_base64)],
     ["Priority", String(message.priority || "")],
     ["Time to live", message.ttl_ms ? format.duration(message.ttl_ms) : ""]];
+  for (const [name, text] of Object.entries(message.amqp ?? {})) own.push([`AMQP ${name}`, text]);
+  const shown = (message.headers ?? []).filter((one) => !message.amqp || one.name !== "amqp");
   /** @type {[string, string][]} */
-  const headers = (message.headers ?? []).map((one) =>
+  const headers = shown.map((one) =>
     [`Header ${textOr(one.name, one.name_base64)}`, textOr(one.value, one.value_base64)]);
   return h("div", { class: "opened" },
     facts([...own.filter(([, value]) => value !== ""), ...headers]), ...payloadBlock(message),

@@ -81,7 +81,8 @@ async function page(search, { names, query }, info, progress) {
 function following({ name, by: { text, ...by }, signal }, info) {
   // With an offset instead of "latest", nothing is missed if the first connection is lost.
   const from = Math.max(info.first_offset, info.next_offset - 10);
-  return followed("Offset", ["streams", name, "records"], { from, ...by }, signal, (type, data) =>
+  const query = { from, amqp: "true", ...by };
+  return followed("Offset", ["streams", name, "records"], query, signal, (type, data) =>
     (type === "message" && contains(data, text) ? data : undefined));
 }
 

@@ -38,8 +38,8 @@ export function bytesOf(base64) {
  * @param {number} before @returns {Promise<Result & {size: number}>}
  */
 async function read({ name, by: { text, ...byKey }, signal }, from, limit, before) {
-  const response =
-    await request(["streams", name, "records"], { from, limit, ...byKey }, { signal });
+  const response = await request(
+    ["streams", name, "records"], { from, limit, amqp: "true", ...byKey }, { signal });
   const high = Math.min(Number(response.headers.get("Railgun-Next-Offset")), before);
   /** @type {Message[]} */
   const found = [];
