@@ -32,10 +32,12 @@ struct grant {
 
 /* --- rules --- */
 
-/* Can the user bind a queue to an exchange, and then publish there? */
+/* Can the user bind a queue to an exchange, and then publish there? In the API, a permission gives
+ * the same rules with or without a file, so the file's exchanges do not count. */
 static bool has_own_exchange(const struct grant *self, const struct permission *may)
 {
-    ITEM_EACH (item, json_object_get(self->file->by_vhost, self->vhost), "exchanges") {
+    const json_t *by_vhost = self->file->is_from_api ? NULL : self->file->by_vhost;
+    ITEM_EACH (item, json_object_get(by_vhost, self->vhost), "exchanges") {
         struct span name = span_of(item_text(item, "name"));
         if (permission_has(&may[WRITE], name) && permission_has(&may[READ], name) &&
             !item_flag(item, "internal", false)) {
@@ -194,7 +196,6 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
     HASH_EACH (struct grant, grant, grants) {
         struct grant *first = hash_get(by_user, span_of(grant->user));
         json_t *item = json_deep_copy(grant->item);
-        (void) json_object_set_new(item, "vhost", json_string(vhost)); /* needs only memory */
         if (first == NULL) {
             grant->by_namespace = json_pack("{so}", namespace_, item);
             if (file->is_from_api && strcmp(namespace_, file->home) != 0) {
@@ -204,7 +205,11 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
             continue;
         }
         (void) json_object_set_new(first->by_namespace, namespace_, item); /* needs only memory */
-        put_guest_rules(&first->rules, span_of(namespace_), buf_span(&grant->rules));
+        if (file->is_from_api && strcmp(namespace_, file->home) == 0) {
+            buf_append(&first->rules, buf_span(&grant->rules));
+        } else {
+            put_guest_rules(&first->rules, span_of(namespace_), buf_span(&grant->rules));
+        }
         buf_release(&grant->rules);
         mem_free(grant);
     }
@@ -530,10 +535,7 @@ json_t *amqp_user_permission(const Railgun__User *user, struct span namespace_)
 static void put_rules(struct definitions *file, const Railgun__User *user, struct span namespace_,
                       const json_t *item, struct buf *rules)
 {
-    struct grant grant = {.file = file,
-                          .user = amqp_user_login(user),
-                          .vhost = item_text(item, "vhost"),
-                          .item = item};
+    struct grant grant = {.file = file, .user = amqp_user_login(user), .vhost = "", .item = item};
     put_allows(&grant);
     if (span_is(namespace_, user->namespace_)) {
         buf_append(rules, buf_span(&grant.rules));

@@ -391,6 +391,8 @@ def test_an_import_can_be_repeated_and_changes_all_users_or_none(node: Node) -> 
     }
     for _ in range(2):
         root("POST definitions", 204, content)
+    root("POST definitions", 204, root("definitions"))
+    assert {"router", "worker"} <= {*names(root("definitions")["users"])}
     worker = Caller(node, "worker:old")
     assert worker.publish("again/orders", "") == {"routed": False}
     worker.publish("again/amq.default", "jobs", status=401)
@@ -414,10 +416,14 @@ def test_a_right_for_the_root_vhost_never_reaches_another_one(node: Node) -> Non
     root("POST definitions", 204, permissions=[{"user": "both", "vhost": "/", **everything}])
     both.publish("%2F/amq.default", "twins")
     assert [root(f"queues/{each}/twins")["messages"] for each in ("%2F", "side")] == [1, 0]
+    root("POST definitions", 204, users=[{"name": "late", "password": "x"}],
+         vhosts=[{"name": "side"}, {"name": "default"}],
+         permissions=[{"user": "late", "vhost": at, **everything} for at in ("side", "default")])
+    assert sorted(each["vhost"] for each in root("users/late/permissions")) == ["/", "side"]
     node.adminctl("-N", "side", "user", "add", "tenant", "--role", "read")
     root("PUT permissions/%2F/tenant", 400, everything)
     root("PUT users/tenant", 400, tags="administrator")
-    for route in "users/both", "users/tenant", "queues/%2F/twins", "vhosts/side":
+    for route in "users/both", "users/late", "users/tenant", "queues/%2F/twins", "vhosts/side":
         root(f"DELETE {route}", 204)
 
 

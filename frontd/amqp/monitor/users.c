@@ -413,6 +413,7 @@ static void plan_permissions(struct manage_call *call, struct definitions *file,
         manage_refuse(call, 400, "user '%s' has Kafka ACLs in its vhost: delete them first",
                       amqp_user_login(user));
     } else if (json_object_size(json_object_get(permissions, file->home)) == 0 ||
+               amqp_user_has_rights(user, span_of(file->home)) ||
                !refuse_if_foreign(call, user)) { /* an empty item only takes rights away */
         plan_rules(call, file, user, permissions);
     }
