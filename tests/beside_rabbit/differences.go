@@ -121,6 +121,14 @@ var scenes = []scene{
 		tx.commit()
 		return c.count(queue)["ready"]
 	}},
+	{"bindings", "1", "0", func(c *channel, queue string) string {
+		c.declare(queue, durable, nil)
+		c.bind(binding{From: "amq.direct", To: queue, Key: queue, Args: table{"n": int32(1)}})
+		c.unbind(binding{From: "amq.direct", To: queue, Key: queue, Args: table{"n": int64(1)}})
+		c.publish("amq.direct", queue, false, c.story.message())
+		c.sync()
+		return c.count(queue)["ready"]
+	}},
 	{"management API", "200", "501", func(c *channel, _ string) string {
 		status, _ := askMonitor(c.connection.port, "GET", "channels")
 		return fmt.Sprint(status)

@@ -156,6 +156,18 @@ func headerStory(s *story) {
 	}
 	n.condition = func() table {
 		args := n.headers()
+		for name, value := range args { // see the row "bindings" of the manual
+			switch odd.(type) {
+			case int64, int8:
+				if value == 1 {
+					args[name] = odd
+				}
+			case []byte:
+				if value == "1" {
+					args[name] = odd
+				}
+			}
+		}
 		if !s.oneIn(4) {
 			args["x-match"] = pick(s, "all", "any", "all-with-x", "any-with-x",
 				pick[any](s, "odd", 1))
