@@ -32,7 +32,7 @@ insecure_listen = %t;
 `
 
 type round struct {
-	logs      string // each node adds -N.log
+	hasStall  bool // a stream has got more leaders than the fault explains
 	ports     []int
 	vhost     string
 	isRailgun bool
@@ -107,28 +107,36 @@ func replay(nodes, attempt int, names []string, scripts map[string][]event) []*s
 
 	dice := rand.New(rand.NewPCG(uint64(seed), uint64(nodes)))
 	faults := []string{"none", "stop-logd", "kill-logd", "kill-logd", "kill-raftd"}
-	r := &round{vhost: "/", isRailgun: true, logs: cluster.Logs,
+	r := &round{vhost: "/", isRailgun: true,
 		fault: cmp.Or(os.Getenv("FAULT"), faults[dice.IntN(len(faults))])}
 	for node := range nodes {
 		r.ports = append(r.ports, cluster.Port(node))
 	}
-	return r.play(names, scripts, func() {
+	stories := r.play(names, scripts, func() {
 		signals := map[string]syscall.Signal{"stop": syscall.SIGTERM, "kill": syscall.SIGKILL}
 		if how, daemon, found := strings.Cut(r.fault, "-"); found {
 			cluster.EndDaemon(dice.IntN(nodes), daemon, signals[how])
 		}
 	})
+	r.hasStall = hasExtraElection(cluster.Logs, r.fault) // before Close moves the leaders
+	return stories
 }
 
-// hasMetElection reports whether the story differs only in redelivered flags, and a stream has got
-// another leader without a fault of logd. On a busy machine, a stall can look like a crash.
-func (s *story) hasMetElection() bool {
-	isOther := func(text string) bool { return !strings.Contains(text, `Redelivered: "true"`) }
-	if strings.HasSuffix(s.round.fault, "logd") || slices.ContainsFunc(s.differences, isOther) {
-		return false
+// hasExtraElection reports whether a stream has got more leaders than the fault explains. The first
+// leader has term 2. On a busy machine, a stall can look like a crash.
+func hasExtraElection(logs, fault string) bool {
+	term := "3"
+	if strings.HasSuffix(fault, "logd") {
+		term = "4"
 	}
-	election := regexp.MustCompile(`leads a stream" log_group=\d+ term=3\b`)
-	return slices.ContainsFunc(Must(filepath.Glob(s.round.logs+"-*.log")), func(path string) bool {
+	election := regexp.MustCompile(`leads a stream" log_group=\d+ term=` + term + `\b`)
+	return slices.ContainsFunc(Must(filepath.Glob(logs+"-*.log")), func(path string) bool {
 		return election.Match(Must(os.ReadFile(path)))
 	})
+}
+
+// hasMetElection reports whether the story differs only in redelivered flags, after a stall.
+func (s *story) hasMetElection() bool {
+	isOther := func(text string) bool { return !strings.Contains(text, `Redelivered: "true"`) }
+	return s.round.hasStall && !slices.ContainsFunc(s.differences, isOther)
 }
