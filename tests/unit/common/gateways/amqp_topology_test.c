@@ -231,8 +231,11 @@ static bool policy_add(struct buf *gateway, const char *pattern, const char *app
 {
     LOCAL_BUF(room);
     LOCAL_BUF(problem);
-    const struct amqp_policy policy = {span_of(pattern), span_of(pattern), span_of(apply_to),
-                                       priority, table_of(definition, &room)};
+    const struct amqp_policy policy = {.name = span_of(pattern),
+                                       .pattern = span_of(pattern),
+                                       .apply_to = span_of(apply_to),
+                                       .priority = priority,
+                                       .definition = table_of(definition, &room)};
     if (amqp_policy_check(&policy, &problem)) {
         amqp_policy_set(gateway, &policy);
     }
