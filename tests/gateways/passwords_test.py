@@ -154,6 +154,11 @@ def test_a_verifier_of_kafka_is_imported_and_unknown_names_imitate_it(_: Node) -
         assert {(len(each), count) for each, count in first} == {(26, b"i=4096"), (38, b"i=8192")}
 
 
+def status(node: Node) -> bytes:
+    command = node.command("cluster", "status")
+    return subprocess.run(command, capture_output=True, check=False).stdout
+
+
 def test_many_wrong_passwords_stop_nobody_else(_: Node) -> None:
     with Node() as node:
         token = token_of(node, "shop", "--role", "write,read")
@@ -172,6 +177,7 @@ def test_many_wrong_passwords_stop_nobody_else(_: Node) -> None:
         with node.hang_gateway():
             flood = [Nats(node, "new", f"guess-{n}", "127.0.0.2") for n in range(500)]
         wait_for(lambda: metric(node, "passwords_turned_away_total"))
+        wait_for(lambda: b"checks passwords too slowly" in status(node))  # for 30 s only
         assert Nats(node, "new", "right", "127.0.0.3").answer() == WELCOME
         assert connected.ask("PUB news 0\r\n\r\n") == "MSG news 1 0\r\n\r\n"
         assert 0 < metric(node, "password_checks_waiting") <= 256
@@ -183,8 +189,6 @@ def test_many_wrong_passwords_stop_nobody_else(_: Node) -> None:
         assert metric(node, "passwords_paused_total") == paused
         assert Nats(node, "known", "right", "127.0.0.2").answer() == WELCOME
         assert metric(node, "passwords_paused_total") == paused + 1
-        status = subprocess.run(node.command("cluster", "status"), capture_output=True, check=False)
-        assert b"checks passwords too slowly" in status.stdout
 
 
 def test_any_bytes_are_a_password_and_the_log_has_the_whole_name(node: Node) -> None:
