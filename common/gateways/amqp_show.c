@@ -243,7 +243,7 @@ void amqp_show_record(struct buf *json, const struct batch_record *record)
         buf_reset(&text);
         if (i == AMQP_HEADERS) {
             put_other_headers(&text, value.rest, record);
-        } else if (form->number_size != 0 && value.rest.data != NULL) {
+        } else if (form->number_size != 0 && value.rest.size != 0) {
             buf_printf(&text, "%" PRIu64, amqp_read_number(&value, form->number_size));
         } else {
             put_text(&text, value.rest);
