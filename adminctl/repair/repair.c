@@ -582,8 +582,8 @@ bool repair_is_needed(const struct census_stream *stream, struct census *census)
            lost.groups + lost.settings != 0;
 }
 
-/* Has this node done its part? A logd that has the catalogue's revision has stopped its replica. One
- * that is at work gets more time. */
+/* Has this node done its part? A logd that has the catalogue's revision has stopped its replica.
+ * A logd that is at work gets more time. */
 static bool has_finished(struct repair *self, struct census *census, uint32_t node,
                          uint64_t *until_ms)
 {

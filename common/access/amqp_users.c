@@ -148,7 +148,7 @@ static void put_guest_rules(struct buf *out, struct span namespace_, struct span
     }
 }
 
-/* Let the user belong to the vhost "/", because its clients reach their own namespace by that name. */
+/* Move the user to the vhost "/", because a user's clients reach its namespace by that name. */
 static void move_home(struct grant *self, const char *namespace_)
 {
     struct buf rules = self->rules;

@@ -1,6 +1,6 @@
-/* cached_pid: replaces the C library's getpid with one that needs no system call. libzmq calls it at
- * each use of a socket, to notice forks: about 80 times for one request that passes three daemons.
- * Owns the process's ID. Must never give a child the ID of its parent. */
+/* cached_pid: replaces the C library's getpid with a version that needs no system call. libzmq
+ * calls getpid at each use of a socket, to notice forks: about 80 times for one request that passes
+ * three daemons. Owns the process's ID. Must never give a child the ID of its parent. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <sys/syscall.h>

@@ -138,7 +138,7 @@ struct session {
     struct barrier_wait wait;     /* of the frame that is being handled: see session_swap_wait */
     struct barrier_waiter waiter; /* wakes the connection */
     bool has_marked_corrs;        /* only if a gateway chooses all corrs, never the client */
-    bool changes_own_login;       /* its last request does; it stays open for the answer */
+    bool changes_own_login;       /* then the session stays open for the answer */
     bool refuses_echo;            /* while a frame with SESSION_CORR_NO_ECHO is published */
     bool is_dead;                 /* the connection is closed; the session is freed in this turn */
 };

@@ -312,7 +312,7 @@ manage_step_fn definitions_post;
 
 /* The name with which a user logs in. It is valid until the catalogue changes. */
 struct span users_login_of(const struct manage_call *call, struct span user);
-/* The own name of the user with the path's login; empty if there is none. It is valid as long. */
+/* The name of the user whose login is in the path, or "". It borrows from the catalogue. */
 const char *users_name_in_path(const struct manage_call *call);
 manage_step_fn whoami_get;
 manage_source_fn users_source;

@@ -29,7 +29,7 @@ struct amqp_sending {
     struct amqp_message message;
     struct span exchange; /* where routing begins */
     uint64_t mark;        /* from when the message was read: see barrier.h */
-    uint64_t lot;         /* differs between messages: see amqp_routes_find */
+    uint64_t lot;         /* the seed for random exchanges: see amqp_routes_find */
     uint32_t patience_ms; /* a copy that fails for so long is refused; 0: never */
     /* The log groups, 8 bytes each, of the streams that have a copy or are getting one. They get no
      * other. The caller may fill it, and releases it. */
