@@ -32,6 +32,7 @@
 
 enum { LOOP_EVENTS_MAX = 256, LOOP_WAIT_MS_MAX = 3600 * 1000 };
 enum { STALL_US = 50 * 1000 }; /* a shorter delay of input does not count */
+enum { WATCHFUL_WAIT_MS = 400 };
 enum { CHORES_US_MIN = 1000, CHORES_US_MAX = 5000 };
 
 enum loop_kind { LOOP_KIND_SIGNAL, LOOP_KIND_WAKE, LOOP_KIND_FD, LOOP_KIND_SOCKET };
@@ -79,6 +80,7 @@ struct loop {
     int signal_fd; /* -1: none */
     struct vigil vigil;
     bool stopping;
+    int wait_ms_max;
     uint64_t now_us;
     uint64_t stalled_us; /* the start of a stall whose input this turn may get; 0: none */
     size_t unseen_count; /* so many descriptors may have input from before the stall's end */
@@ -135,6 +137,7 @@ struct loop *loop_new(void)
     list_init(&self->removed);
     chores_init(&self->chores);
     self->signal_fd = -1;
+    self->wait_ms_max = LOOP_WAIT_MS_MAX;
     self->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     self->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     /* cannot fail: these are the first descriptors of the process */
@@ -187,6 +190,11 @@ uint64_t loop_now_ms(const struct loop *self)
 uint64_t loop_now_us(const struct loop *self)
 {
     return self->now_us;
+}
+
+void loop_notice_stalls(struct loop *self)
+{
+    self->wait_ms_max = WATCHFUL_WAIT_MS;
 }
 
 uint64_t loop_input_since_ms(const struct loop *self)
@@ -502,14 +510,13 @@ static int loop_timeout_ms(const struct loop *self, bool sockets_ready, uint64_t
         return 0;
     }
     uint64_t due_ms = wheel_next_due_ms(self->wheel);
-    if (due_ms == UINT64_MAX) {
-        return -1;
+    if (due_ms > now_us / 1000 + (uint64_t) self->wait_ms_max) {
+        return self->wait_ms_max;
     }
     if (due_ms * 1000 <= now_us) {
         return 0;
     }
-    uint64_t wait_ms = (due_ms * 1000 - now_us + 999) / 1000; /* rounded up */
-    return wait_ms < LOOP_WAIT_MS_MAX ? (int) wait_ms : LOOP_WAIT_MS_MAX;
+    return (int) ((due_ms * 1000 - now_us + 999) / 1000); /* rounded up */
 }
 
 /* Wait for events, set the turn's time, and notice a stall: the last turn was long, the wait was
@@ -525,14 +532,15 @@ static int loop_wait(struct loop *self, struct epoll_event events[LOOP_EVENTS_MA
     INVARIANT(count >= 0 || errno == EINTR); /* any other error is a bug */
     loop_refresh(self);
     uint64_t slept_us = count < 0 ? 0 : self->now_us - began_us;
-    bool is_late = timeout_ms >= 0 && slept_us > (uint64_t) timeout_ms * 1000 + STALL_US;
+    bool is_late = slept_us > (uint64_t) timeout_ms * 1000 + STALL_US;
     if (!is_behind) {
         bool has_stalled = is_late || self->now_us - slept_us > last_turn_us + STALL_US;
         self->stalled_us = has_stalled ? last_turn_us : 0;
         self->unseen_count = self->watched_count;
     }
-    /* If more descriptors are ready than one wait reports, epoll reports them in turns. */
-    if (count == LOOP_EVENTS_MAX) {
+    if (is_late) { /* the wait may have collected its events before the stall */
+        self->unseen_count = self->watched_count;
+    } else if (count == LOOP_EVENTS_MAX) { /* epoll reports the other descriptors in turns */
         self->unseen_count -= min_u64(self->unseen_count, LOOP_EVENTS_MAX);
     } else if (count >= 0) {
         self->unseen_count = 0;

@@ -47,6 +47,9 @@ uint64_t loop_now_us(const struct loop *self);
 /* The earliest time at which the input of this turn can have arrived. That is loop_now_ms, unless
  * the loop has just stood still or had a long turn: then it is the start of that stall. */
 uint64_t loop_input_since_ms(const struct loop *self);
+/* Notice each stall of half a second or more. A stall that ends before the timeout of a wait looks
+ * like idle time, so the loop then uses short timeouts. */
+void loop_notice_stalls(struct loop *self);
 
 /* --- descriptors (epoll, level-triggered) --- */
 enum { LOOP_READ = 1, LOOP_WRITE = 2, LOOP_HANGUP = 4 }; /* HANGUP is always reported */

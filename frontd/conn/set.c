@@ -97,6 +97,7 @@ struct conn_set *conn_set_new(struct loop *loop, const struct conn_options *opti
     wheel_timer_init(&self->resume_timer, set_resume_fire, self);
     wheel_timer_init(&self->write_timer, set_write_fire, self);
     loop_on_turn_end(loop, set_turn_end, self);
+    loop_notice_stalls(loop); /* for arrival.c */
     return self;
 }
 

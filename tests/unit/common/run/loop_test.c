@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -397,4 +398,38 @@ TEST(input_from_a_stall_is_old_also_if_one_wait_cannot_report_all_of_it)
     for (size_t i = 0; i < COUNT; i++) {
         (void) close(fds[i]);
     }
+}
+
+enum { STALL_IN_WAIT_MS = 500 };
+
+static int fd_written_in_stall = -1; /* -1: the next wait does not stall */
+
+/* The process can be stopped after the kernel has collected the events of a wait. */
+int epoll_wait(int epoll_fd, struct epoll_event *events, int events_max, int timeout_ms)
+{
+    int count = epoll_pwait(epoll_fd, events, events_max, timeout_ms, NULL);
+    if (fd_written_in_stall >= 0) {
+        ck_assert_int_eq(eventfd_write(fd_written_in_stall, 1), 0);
+        fd_written_in_stall = -1;
+        (void) usleep(STALL_IN_WAIT_MS * 1000);
+    }
+    return count;
+}
+
+TEST(input_is_old_if_it_came_in_a_stall_after_the_wait_had_collected_its_events)
+{
+    struct crowd crowd = {.loop = loop_new()};
+    int fd = eventfd(0, 0);
+    ck_assert_ptr_nonnull(loop_fd_add(crowd.loop, fd, LOOP_READ, on_crowd_fd, &crowd));
+    uint64_t stall_ms = loop_now_ms(crowd.loop);
+    loop_notice_stalls(crowd.loop);
+    loop_wake(crowd.loop); /* the event that the first wait collects */
+    fd_written_in_stall = fd;
+    loop_turn(crowd.loop);
+    ck_assert_uint_eq(crowd.calls, 0);
+    loop_turn(crowd.loop);
+    ck_assert_uint_eq(crowd.calls, 1);
+    ck_assert_uint_eq(crowd.newest_input_ms, stall_ms);
+    loop_destroy(&crowd.loop);
+    (void) close(fd);
 }
