@@ -45,7 +45,7 @@ LINK_debug  = $(FAST_LINKER)
 LINK_asan   = $(FAST_LINKER) -no-pie $(if $(findstring clang,$(CC)),,-static-libubsan)
 LDFLAGS_ALL := $(filter -fsanitize=%,$(FLAGS_$(BUILD):fuzzer-no-link%=address%)) $(LINK_$(BUILD)) -Wl,-z,relro,-z,now,-z,noexecstack $(LDFLAGS)
 LDFLAGS_fuzz := -fsanitize=fuzzer,address,undefined
-LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -lmicrohttpd -lhttp_parser -lwslay -lcares -lhiredis -lcurl -lcjose -ljansson -lcrypt -lssl -lcrypto -lzstd -llz4 -lsnappy -lisal -lglib-2.0 -lpcre2-8 -lz
+LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -lmicrohttpd -lhttp_parser -lwslay -lcares -lhiredis -lcurl -lcjose -ljansson -lyaml -lcrypt -lssl -lcrypto -lzstd -llz4 -lsnappy -lisal -lglib-2.0 -lpcre2-8 -lz
 # Only these folders see GLib's headers. The client library must not need GLib.
 GLIB_FLAGS = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags-only-I glib-2.0 2> /dev/null))
 $(foreach d,common/schedule common/gateways frontd/http/web tierd/store,$(B)/$(d)/%.o): private CFLAGS_ALL += $(GLIB_FLAGS)
