@@ -311,7 +311,7 @@ def a_token_logs_in_until_it_is_revoked(page: Browser, cluster: Cluster) -> None
 
 def a_page_follows_a_stream_through_the_death_of_frontd(page: Browser, cluster: Cluster) -> None:
     cluster.ctl("stream", "ensure", "ticks", "--replicas", "3")
-    page.open(f"{cluster.url}/#/streams/ticks/records?follow=1&namespace=blue")  # not the user's
+    page.open(f"{cluster.url}/#/streams/ticks/records?follow=1")
     log_in(page, cluster.token("guest", "--role", "read"))
     page.shows("live", within=".following")
     assert "Nodes" not in page.run("text('header')")

@@ -41,7 +41,7 @@ interface Daemons {
 interface Connection {
   user?: string; namespace: string; address: string; protocol: string; client?: string;
   encrypted: boolean; age_ms: number; consumers: number; subscriptions: number;
-  outbound_bytes: number; id?: string;
+  outbound_bytes: number; id?: string; person?: string;
 }
 interface Frontd { node: number; daemon: string; count?: number; connections: Connection[] }
 
