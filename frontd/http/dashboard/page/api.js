@@ -10,14 +10,23 @@ const ANSWER_MS = 40000;
 const RETRY_MS = 500;
 const SILENCE_MS = 45000; // the server sends comments on an idle event stream more often
 
+/** The remedies of these errors are for programs and for users of adminctl. */
+const FOR_PROGRAMS =
+  ["NOT_FOUND", "ENSURE_FIRST", "OUT_OF_RANGE", "DIFFERS", "VERSION_CONFLICT", "STREAM_CHANGED"];
+
 export class Refusal extends Error {
-  /** @param {number} status @param {{title?: string, detail?: string, remedy?: string}} problem */
-  constructor(status, { title, detail, remedy }) {
-    const advice = remedy?.startsWith("see the detail") ? "" : remedy ?? ""; // it is shown here
+  /**
+   * @param {number} status
+   * @param {{error?: string, title?: string, detail?: string, remedy?: string}} problem
+   */
+  constructor(status, { error = "", title, detail, remedy }) {
+    const helps = !FOR_PROGRAMS.includes(error) && !remedy?.startsWith("see the detail");
+    const advice = helps ? remedy ?? "" : "";
     super([detail || title || `status ${status}`, advice].filter(Boolean)
       .map((text) => text[0].toUpperCase() + text.slice(1).replace(/\.$/, "")).join(". "));
     this.status = status;
     this.detail = detail ?? "";
+    this.code = error;
     if (status === 401) dispatchEvent(new Event("unauthorized"));
   }
 }
