@@ -10,11 +10,15 @@ import { live } from "./poll.js";
 import { sum } from "./rates.js";
 import { Table } from "./table.js";
 
-/** @param {Connection & {node: number}} connection */
-function close({ id = "", user, address, protocol, client, node, consumers }) {
-  const effects = plan(
-    `Node ${node} closes the ${protocol} connection of ${user ?? "a client without a token"} ` +
-      `from ${address}${client ? ` (${client})` : ""}.`,
+/**
+ * @param {string} id
+ * @param {Partial<Connection> & {node?: number, consumer?: string}} what is known of it
+ */
+export function closeConnection(id, { user, address, protocol, node, consumers = 1, ...names }) {
+  const client = names.client ?? names.consumer;
+  const which = protocol === undefined ? "The node closes the connection"
+    : `Node ${node} closes the ${protocol} connection of ${user ?? "a client without a token"}`;
+  const effects = plan(`${which} from ${address}${client ? ` (${client})` : ""}.`,
     consumers > 0 && "Messages that it has not acknowledged count as failed, and come again.",
     "The client may connect again. To keep it out, revoke its token.");
   ask("Close this connection?", "Close the connection", [effects], async () => {
@@ -23,24 +27,34 @@ function close({ id = "", user, address, protocol, client, node, consumers }) {
   }, "danger");
 }
 
+/** @param {Connection} connection */
+function loginOf({ user, token_id, identity, person }) {
+  if (person) return `${person} (${identity})`;
+  return identity ?? (user !== undefined && token_id ? `token ${token_id}` : "");
+}
+
 /** @param {Route} route */
 export function connections({ query, signal }) {
   /** @type {Table<Connection & {node: number}>} */
   const table = new Table("No connection matches.", [
     { title: "User", value: (row) => row.user,
       cell: (row) => row.user ?? h("span", { class: "unknown" }, "no token") },
+    { title: "Login", value: loginOf, cell: (row) => h("span", { class: "note" }, loginOf(row)) },
     { title: "From", value: (row) => row.address },
     { title: "Protocol", value: (row) => row.protocol,
       cell: (row) => h("span", {}, `${row.protocol} `, row.encrypted && badge("ok", "TLS")) },
     { title: "Program", value: (row) => row.client },
+    { title: "In/s", value: (row) => row.bytes_in_per_s, format: format.bytes },
+    { title: "Out/s", value: (row) => row.bytes_out_per_s, format: format.bytes },
     { title: "Namespace", value: (row) => row.namespace },
     { title: "Node", value: (row) => row.node, format: String },
     { title: "Age", value: (row) => row.age_ms, format: format.duration },
     { title: "Consumers", value: (row) => row.consumers, format: format.count },
     { title: "Subscriptions", value: (row) => row.subscriptions, format: format.count },
     { title: "Unsent", value: (row) => row.outbound_bytes, format: format.bytes },
-    { title: "Action", cell: (row) => row.id && button("Close…", () => close(row), "small") },
-  ], { sort: "Age", key: (row) => row.id ?? "" });
+    { title: "Action", cell: (row) => row.id &&
+      button("Close…", () => closeConnection(row.id ?? "", row), "small") },
+  ], { sort: "In/s", key: (row) => row.id ?? "" });
   const user = query.get("user");
   const search = searchBox("Search user, address, program", query.get("search"), (search) => {
     remember({ search });
@@ -60,7 +74,8 @@ export function connections({ query, signal }) {
       `The connections of ${daemonName(one, frontds)} on node ${one.node} are unknown. `),
     ...silent.map(({ node }) => `The connections of node ${node} are unknown. `));
     patch(count, `${format.plural(all, "connection")}.`,
-      all > rows.length && ` ${format.count(rows.length)} are listed: search to find others.`);
+      all > rows.length &&
+        ` The busiest ${format.count(rows.length)} are listed: search to find others.`);
   };
   return [
     user === null ? heading([], "Connections", search)
