@@ -295,6 +295,19 @@ static void post_resume(struct web_call *call)
     ask_group(call, BODY(GROUP_CONTROL), &body);
 }
 
+/* Without `member`, it releases all that is in flight or delayed. */
+static void post_release(struct web_call *call)
+{
+    LOCAL_BUF(body);
+    pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__RELEASE);
+    size_t size = body.size;
+    put_number(&body, GROUP_CONTROL__MEMBER, call, "member", UINT64_MAX);
+    if (web_param(call, "member") != NULL && body.size == size) {
+        web_fail(call, ERR_BAD_REQUEST, "member: must be the number of a member, from 1");
+    }
+    ask_group(call, BODY(GROUP_CONTROL), &body);
+}
+
 static void post_seek(struct web_call *call)
 {
     const char *text = web_param(call, "to");
@@ -409,6 +422,7 @@ static const struct web_route routes[] = {
     {"GET", GROUP "/pending", get_pending, "after limit", 0},
     {"POST", GROUP "/pause", post_pause, NULL, 0},
     {"POST", GROUP "/resume", post_resume, "accept_loss", 0},
+    {"POST", GROUP "/release", post_release, "member", 0},
     {"POST", GROUP "/seek", post_seek, "to stream_id allow_data_loss all_partitions dry_run", 0},
     {"POST", GROUP "/floor", post_floor, "offset note stream_id", 0},
     {"GET", GROUP "/dead-letters", get_dead_letters, "after limit", 0},

@@ -41,7 +41,8 @@ interface Daemons {
 interface Connection {
   user?: string; namespace: string; address: string; protocol: string; client?: string;
   encrypted: boolean; age_ms: number; consumers: number; subscriptions: number;
-  outbound_bytes: number; id?: string; person?: string;
+  outbound_bytes: number; id?: string; person?: string; token_id?: string; identity?: string;
+  bytes_in_per_s?: number; bytes_out_per_s?: number;
 }
 interface Frontd { node: number; daemon: string; count?: number; connections: Connection[] }
 
@@ -85,24 +86,31 @@ interface Stream {
   removed?: number; keys?: number; live_keys?: number; copy?: Copy; amqp?: Amqp;
 }
 interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }
-interface GroupNumbers {
-  state: string | null; lag: Maybe; lag_ms?: number; in_flight: Maybe; dead: Maybe;
+interface Stall {
+  cause: string; for_ms: number; text: string; remedy: string; partition?: number; member?: number;
+  consumer?: string; address?: string; connection?: string; target?: string;
 }
-interface GroupPart extends GroupNumbers { partition: number; floor: Maybe; member: string }
+interface GroupNumbers {
+  state: string | null; lag: Maybe; lag_ms?: number; in_flight: Maybe; dead: Maybe; stall?: Stall;
+}
+interface GroupPart extends GroupNumbers {
+  partition: number; floor: Maybe; end?: Maybe; member: string;
+}
 interface GroupItem extends Place, GroupNumbers {
   stream: string; group: string; description?: string; members: Maybe; push_url?: string;
   uncommitted?: number; is_of_kafka?: boolean; by_partition?: GroupPart[];
+  original_name?: string; push_error?: string; floor?: number; end?: number; member?: string;
 }
 interface Member {
   member: number; consumer: string; address: string; in_flight: number; delivered: number;
-  acked: number; role?: string; draining?: boolean; kafka_partitions?: string;
+  acked: number; role?: string; draining?: boolean; kafka_partitions?: string; connection?: string;
 }
 interface Group {
   floor: number; acked_above_floor: number; lag: number; in_flight: number; redelivery: number;
   delayed: number; dead: number; redelivered_total: number; is_paused: boolean; paused: string;
   next_due: string; dying: number; gap_records: number; ephemeral?: boolean;
   members: Member[]; spec?: Settings; push_state?: string; push_error?: string;
-  push_lost?: number; waiting?: number; blocked_keys?: BlockedKey[];
+  push_lost?: number; waiting?: number; blocked_keys?: BlockedKey[]; stall?: Stall;
 }
 interface BlockedKey {
   key: string; offset: number; state: string; failed: number; waiting: number; behind: number;

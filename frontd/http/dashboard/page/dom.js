@@ -123,7 +123,7 @@ const TONES = {
   freezing: "warn", frozen: "warn", behind: "warn", orphaned: "warn",
   unavailable: "bad", "not copying": "bad", diverged: "bad", split: "bad", missing: "bad",
   "no quorum": "bad", down: "bad", removed: "bad", stopped: "bad",
-  failing: "bad", unserved: "bad", denied: "bad", no_secret: "bad",
+  failing: "bad", unserved: "bad", denied: "bad", no_secret: "bad", stalled: "bad",
 };
 
 /** @param {string} state */

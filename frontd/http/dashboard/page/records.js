@@ -150,7 +150,8 @@ function browser(route, scope) {
     .catch((error) => patch(result, h("p", { class: "notice", role: "alert" }, textOf(error))));
   const reload = () => isFollowing || dispatchEvent(new Event("hashchange"));
   addEventListener("refresh", reload, { signal }); // after a test record
-  return h("div", { class: "card" }, controls, result);
+  return h("div", { class: "card" }, controls, result,
+    note("Offsets count from 1 here. Kafka's clients count from 0, so theirs are one lower."));
 }
 
 /** @param {Route} route */
