@@ -3,6 +3,7 @@
 import json
 import random
 import re
+from base64 import b64decode
 from typing import Any
 
 from amqp_wire import Wire
@@ -216,6 +217,21 @@ def test_binary_header_values_are_escaped_unless_nats_has_written_them(node: Nod
     headers = peer.request("$JS.API.DIRECT.GET.bin.bin.amqp", "").headers
     assert "City: Köln\r\n" in headers, headers
     assert re.search(r"\namqp: %01[!-~]*%80[!-~]*7%20%25[!-~]*\r", headers), headers
+
+
+def test_the_java_client_gets_only_ascii_in_headers(node: Node) -> None:
+    peer = with_stream(node, "ascii")
+    java, other = Raw(node, lang="java"), Raw(node, lang="go")
+    node.adminctl("pub", "ascii", "x", "-k", "ascii.a", "-H", "City=Köln", "-H", "Bin=\x01")
+    for client, city in (java, "K%C3%B6ln"), (other, "Köln"):
+        stored = client.request("$JS.API.STREAM.MSG.GET.ascii", {"seq": 1})["message"]["hdrs"]
+        assert b64decode(stored).decode() == f"NATS/1.0\r\nCity: {city}\r\nBin: %01\r\n\r\n"
+        client.ask("SUB live 1\r\n")
+    peer.send("HPUB live 33 33\r\nNATS/1.0\r\nCity: Köln\r\nBin: \x01\r\n\r\n")
+    for client, city in (java, "K%C3%B6ln"), (other, "Köln"):
+        block = f"NATS/1.0\r\nCity: {city}\r\nBin: \x01\r\n\r\n"
+        size = len(block.encode())
+        assert "".join(client.line() for _ in range(5)) == f"HMSG live 1 {size} {size}\r\n{block}"
 
 
 def test_long_subjects_reach_exactly_their_subscribers_within_the_rules(node: Node) -> None:

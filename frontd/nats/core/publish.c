@@ -216,10 +216,16 @@ static void host_miss(struct gateway_client *client)
     ((struct nats_client *) client)->has_missed = true;
 }
 
+static bool host_needs_ascii(struct gateway_client *client)
+{
+    return ((struct nats_client *) client)->options.needs_ascii;
+}
+
 const struct jet_host nats_jet_host = {
     .send = host_send,
     .is_bound = nats_is_bound,
     .is_isolated = host_is_isolated,
+    .needs_ascii = host_needs_ascii,
     .miss = host_miss,
     .refuse = host_refuse,
 };

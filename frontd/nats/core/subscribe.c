@@ -11,6 +11,7 @@
 #include "common/base/topic.h"
 #include "common/gateways/folded.h"
 #include "common/gateways/jet_config.h"
+#include "common/gateways/nats_header.h"
 #include "common/wire/fields.h"
 
 #include "frontd/session/auth.h"
@@ -391,7 +392,11 @@ static void write_message(struct nats_client *self, struct nats_subscription *on
 {
     struct buf *out = &self->nats->out;
     struct span headers = message->headers;
+    LOCAL_BUF(escaped);
     headers.size = self->options.takes_headers ? headers.size : 0;
+    if (self->options.needs_ascii) {
+        headers = nats_headers_in_ascii(headers, &escaped);
+    }
     uint8_t *start = buf_reserve(out, message->subject.size + one->sid.size + message->reply.size +
                                           LINE_OVERHEAD);
     uint8_t *at = headers.size != 0 ? mempcpy(start, "HMSG", 4) : mempcpy(start, "MSG", 3);

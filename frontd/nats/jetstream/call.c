@@ -6,6 +6,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/gateways/nats_header.h"
 
 #include "frontd/nats/jetstream/offline.h"
 #include "frontd/session/auth.h"
@@ -203,7 +204,7 @@ static void status_append(struct buf *out, enum jet_refusal refusal, const char 
         buf_append_text(out, "412 Required Api Level");
     } else if (refusal == JET_BAD_REQUEST || refusal == JET_REFUSED) {
         buf_append_text(out, "408 ");
-        nats_header_encode(out, span_of(hint), false);
+        nats_header_write_text(out, span_of(hint));
     } else {
         buf_append_text(out, "503");
     }

@@ -9,6 +9,7 @@
 #include "common/base/topic.h"
 #include "common/gateways/folded.h"
 #include "common/gateways/jet_config.h"
+#include "common/gateways/nats_header.h"
 #include "common/wire/batch.h"
 #include "common/wire/es.h"
 
@@ -188,6 +189,7 @@ bool nats_options_read(struct buf *json, struct nats_options *self)
             }
         }
     }
+    self->needs_ascii |= span_is(self->language, "java");
     return parser.problem == NULL;
 }
 
@@ -214,43 +216,12 @@ const char *nats_headers_read(struct span block, struct buf *fields)
         if (name.size == 0 || name.size == size || !pb_is_text(name)) {
             return "a header has no valid name";
         }
-        es_header_append(fields, name, text_trim(value));
+        nats_header_append(fields, (struct nats_header){name, text_trim(value), true});
         if (++count > HEADERS_MAX) {
             return "more than 200,000 headers";
         }
     }
     return NULL;
-}
-
-void nats_header_encode(struct buf *out, struct span text, bool is_name)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.data[i];
-        if (byte == '\r' || byte == '\n' ||
-            (is_name && (byte <= ' ' || byte == ':' || byte >= 0x7f))) {
-            buf_printf(out, "%%%02X", byte);
-        } else {
-            buf_append_byte(out, byte);
-        }
-    }
-}
-
-bool nats_header_is_binary(struct span value)
-{
-    for (size_t i = 0; i < value.size; i++) {
-        if (value.data[i] < ' ' && value.data[i] != '\n' && !is_blank(value.data[i])) {
-            return true;
-        }
-    }
-    return !pb_is_text(value);
-}
-
-void nats_header_encode_binary(struct buf *out, struct span value)
-{
-    for (size_t i = 0; i < value.size; i++) {
-        uint8_t byte = value.data[i];
-        buf_printf(out, byte <= ' ' || byte == '%' || byte >= 0x7f ? "%%%02X" : "%c", byte);
-    }
 }
 
 /* Clients fail on a status that does not begin with three digits. */
@@ -263,20 +234,19 @@ static bool is_status(struct span name, struct span value)
 
 void nats_headers_write(struct span message, struct buf *block)
 {
-    struct span name;
-    struct span value;
+    struct nats_header header;
+    bool has_header = nats_header_next(&message, &header);
     buf_append_text(block, VERSION);
-    for (bool is_first = true; batch_header_next(&message, &name, &value) == 1; is_first = false) {
-        if (is_first && is_status(name, value)) {
-            buf_append_byte(block, ' ');
-        } else {
-            buf_append_text(block, name.size != 0 ? "\r\n" : "\r\n%");
-            nats_header_encode(block, name, true);
-            buf_append_text(block, ": ");
-        }
-        nats_header_encode(block, value, false);
+    if (has_header && is_status(header.name, header.value)) {
+        buf_append_byte(block, ' ');
+        nats_header_write_text(block, header.value);
+        has_header = nats_header_next(&message, &header);
     }
-    buf_append_text(block, "\r\n\r\n");
+    buf_append_text(block, "\r\n");
+    for (; has_header; has_header = nats_header_next(&message, &header)) {
+        nats_header_write(block, header);
+    }
+    buf_append_text(block, "\r\n");
 }
 
 /* --- subjects --- */

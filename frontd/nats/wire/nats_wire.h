@@ -34,6 +34,7 @@ struct nats_options {
     bool is_verbose;
     bool has_echo;
     bool takes_headers;
+    bool needs_ascii; /* in headers: see nats_headers_in_ascii */
     bool takes_no_responders;
     bool takes_info;
     struct span nkey;
@@ -53,12 +54,6 @@ bool nats_options_read(struct buf *json, struct nats_options *self);
 const char *nats_headers_read(struct span block, struct buf *fields);
 /* The reverse, for the bytes of an EsMessage that has headers. */
 void nats_headers_write(struct span message, struct buf *block);
-/* Append a header's name or value, with percent-encoding for what it must not contain. */
-void nats_header_encode(struct buf *out, struct span text, bool is_name);
-/* Is a header's value no text? NATS's Java client stops at most such values. */
-bool nats_header_is_binary(struct span value);
-/* Append a value with percent-encoding for all but visible ASCII, and for the percent sign. */
-void nats_header_encode_binary(struct buf *out, struct span value);
 
 /* Append the matcher for the subject of a SUB. Returns NULL, or the reason for refusing it. */
 const char *nats_matcher(struct span subject, struct buf *matcher);
