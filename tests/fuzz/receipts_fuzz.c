@@ -25,7 +25,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     struct commit_counts counts;
     LOCAL_BUF(why);
-    INVARIANT(commit_read(span_make(data, size), &text, &why, &counts) != NULL ||
+    INVARIANT(commit_read(span_make(data, size), (struct commit_editor){0}, &text, &why, &counts) !=
+                  NULL ||
               (counts.receipts != 0 && counts.records >= counts.outputs));
     buf_release(&read);
     buf_release(&text);

@@ -14,6 +14,7 @@
 
 struct commit {
     struct parser parser;
+    struct commit_editor editor;
     struct buf *txn;
     struct buf *why;
     struct commit_counts counts;
@@ -194,14 +195,17 @@ static void take_output(struct commit *self)
         (void) parser_fail(parser, "an output needs a stream and at least one record");
         return;
     }
+    if (self->editor.edit != NULL) {
+        self->editor.edit(self->editor.ud, name, &self->batch);
+    }
     VIEW_WRITE(self->txn, txn,
                WITH_MESSAGE(outputs, output, WITH(stream, name), .has_key_offset = is_append,
                             .key_offset = key_offset, WITH(batch, buf_span(&self->batch))));
     self->counts.outputs++;
 }
 
-const char *commit_read(struct span body, struct buf *txn, struct buf *why,
-                        struct commit_counts *ret_counts)
+const char *commit_read(struct span body, struct commit_editor editor, struct buf *txn,
+                        struct buf *why, struct commit_counts *ret_counts)
 {
     LOCAL_BUF(copy);
     LOCAL_BUF(receipts);
@@ -209,8 +213,10 @@ const char *commit_read(struct span body, struct buf *txn, struct buf *why,
     if (text_decode(body, &copy) != 0) {
         return "it is " TEXT_NOT_UTF8;
     }
-    struct commit self = {
-        .parser = {copy.data, copy.data + copy.size, NULL}, .txn = txn, .why = why};
+    struct commit self = {.parser = {copy.data, copy.data + copy.size, NULL},
+                          .editor = editor,
+                          .txn = txn,
+                          .why = why};
     struct parser *parser = &self.parser;
     (void) parser_expect(parser, '{');
     for (bool first = true; parser_next_field(parser, first, &field); first = false) {

@@ -26,6 +26,7 @@ enum {
     LINGER_MS = 20,      /* of a body without a length: how long lines wait for more */
     ESCAPED_SIZE = 6,    /* \u0000 for a byte */
     LINE_MORE = 4 << 10, /* names of fields, and spaces */
+    TIMER_HEADERS = 2,   /* that each run of a timer gets */
 };
 
 /* --- the request --- */
@@ -220,17 +221,70 @@ void api_keep_headers(const struct web_call *call, struct span body, struct buf 
     }
 }
 
-static bool message_fits(const struct publish *self)
+void api_keep_trace(const struct web_call *call, struct span own, struct buf *headers)
 {
-    const struct catalog_stream *stream = api_stream_of(self->call);
+    const char *parent = web_header(call, "traceparent");
+    const char *state = web_header(call, "tracestate");
+    if (parent == NULL) {
+        return;
+    }
+    for (struct span name, value; batch_header_next(&own, &name, &value) == 1;) {
+        if (str_is_any_case(name, "traceparent") || str_is_any_case(name, "tracestate")) {
+            return;
+        }
+    }
+    batch_header_append(headers, span_of("traceparent"), span_of(parent));
+    if (state != NULL) {
+        batch_header_append(headers, span_of("tracestate"), span_of(state));
+    }
+}
+
+/* The limits for a publish to the stream, which may be NULL. */
+static struct batch_limits limits_of(const struct web_call *call,
+                                     const struct catalog_stream *stream)
+{
     uint64_t most = stream != NULL ? stream_spec_view(stream->spec).record_max_bytes : 0;
     struct batch_limits limits = batch_limits_default();
+    limits.batch_bytes_max = call->frontd->settings->batch_bytes_max;
+    limits.record_bytes_max =
+        min_u64(call->frontd->settings->record_bytes_max, most != 0 ? most : UINT64_MAX);
+    return limits;
+}
+
+static bool is_within(struct span batch, struct batch_limits limits)
+{
     struct batch_summary summary;
     uint32_t wrong = 0;
-    limits.batch_bytes_max = self->call->frontd->settings->batch_bytes_max;
-    limits.record_bytes_max =
-        min_u64(self->call->frontd->settings->record_bytes_max, most != 0 ? most : UINT64_MAX);
-    return batch_check(buf_span(&self->message), &limits, &summary, &wrong) == 0;
+    return batch_check(batch, &limits, &summary, &wrong) == 0;
+}
+
+void api_trace_batch(const struct web_call *call, const struct catalog_stream *stream,
+                     struct buf *batch)
+{
+    LOCAL_BUF(traced);
+    struct span rest = buf_span(batch);
+    if (web_header(call, "traceparent") == NULL) {
+        return;
+    }
+    struct batch_limits limits = limits_of(call, stream);
+    for (struct batch_record record; batch_next(&rest, &record) == 1;) {
+        struct batch_limits own = limits;
+        size_t start = traced.size;
+        size_t begin = pb_begin(&traced, RECORD_BATCH__RECORDS);
+        buf_append(&traced, record.raw);
+        if (!record.has_timer || !record.is_null) { /* a cancellation is no message */
+            api_keep_trace(call, record.raw, &traced);
+        }
+        pb_end(&traced, begin);
+        own.headers_max -= record.has_timer ? TIMER_HEADERS : 0;
+        if (!is_within(span_after(buf_span(&traced), start), own)) {
+            traced.size = start;
+            pb_append_bytes(&traced, RECORD_BATCH__RECORDS, record.raw);
+        }
+    }
+    if (rest.size == 0 && traced.size <= limits.batch_bytes_max) {
+        buf_set(batch, buf_span(&traced));
+    }
 }
 
 void publish_add_body(struct publish *self, struct span body)
@@ -238,7 +292,8 @@ void publish_add_body(struct publish *self, struct span body)
     size_t given = self->headers.size;
     api_keep_headers(self->call, body, &self->headers);
     batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
-    if (self->headers.size != given && !message_fits(self)) { /* clients send them unasked */
+    if (self->headers.size != given && /* clients send them unasked */
+        !is_within(buf_span(&self->message), limits_of(self->call, api_stream_of(self->call)))) {
         self->headers.size = given;
         buf_reset(&self->message);
         batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
@@ -332,6 +387,9 @@ static bool read_line(struct publish *self)
     batch_append(&self->next, record.payload, record.id,
                  record.key.size != 0 ? record.key : self->key,
                  span_make(self->scratch.data, header_bytes));
+    if (self->is_traced) {
+        api_trace_batch(self->call, api_stream_of(self->call), &self->next);
+    }
     if (self->next.size > settings->record_bytes_max + PB_TAG_SIZE_MAX + PB_LENGTH_SIZE_MAX) {
         api_lines_refuse(&self->lines, ERR_TOO_LARGE, "it is larger than limits.record");
     }
@@ -567,6 +625,7 @@ struct publish *publish_new(struct web_call *call, const struct web_events *even
 {
     struct publish *self = web_use_state(call, events, sizeof(*self));
     self->call = call;
+    self->is_traced = web_header(call, "traceparent") != NULL;
     self->sets_timer = events->on_body == timer_body;
     wheel_timer_init(&self->timer, lines_linger, self);
     bool is_good = read_priority(self) && read_conditions(self) &&

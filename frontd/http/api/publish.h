@@ -32,6 +32,7 @@ struct publish {
     struct batch_record run; /* only its TTL */
 
     /* JSON Lines */
+    bool is_traced; /* the request has a traceparent */
     bool has_length;
     bool is_due;  /* the batch has waited long enough */
     bool is_open; /* a batch waits for its answer */

@@ -17,6 +17,7 @@
 
 #include "frontd/http/api/commit.h"
 #include "frontd/http/api/receipts.h"
+#include "frontd/http/api/records.h"
 #include "frontd/gateway/walk.h"
 #include "frontd/stream/partitions/partitions.h"
 
@@ -377,6 +378,12 @@ static void commit_answer(struct web_call *call, const struct gateway_answer *an
     }
 }
 
+static void trace_output(void *ud, struct span stream, struct buf *batch)
+{
+    const struct web_call *call = ud;
+    api_trace_batch(call, session_stream(call->session, stream), batch);
+}
+
 static void commit(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = commit_answer};
@@ -385,7 +392,8 @@ static void commit(struct web_call *call)
     VIEW_WRITE(&txn, txn, WITH(stream, span_of(web_param(call, "stream"))),
                WITH(group, span_of(web_param(call, "group"))), .whole_topic = true);
     LOCAL_BUF(why);
-    const char *problem = commit_read(call->body, &txn, &why, counts);
+    const char *problem =
+        commit_read(call->body, (struct commit_editor){trace_output, call}, &txn, &why, counts);
     if (problem != NULL) {
         buf_reset(&txn);
         buf_printf(&txn,

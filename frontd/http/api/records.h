@@ -25,6 +25,12 @@ bool api_key_and_headers(struct web_call *call, struct span *ret_key, struct buf
 /* Append the request's headers that describe its body or its trace, such as traceparent, in the
  * same way. A Railgun-Header-NAME of the same name replaces each. */
 void api_keep_headers(const struct web_call *call, struct span body, struct buf *headers);
+/* These two are for a body with several messages. The first appends the request's traceparent and
+ * tracestate, unless the encoded headers in `own` have a trace. `own` may be part of `headers`. */
+void api_keep_trace(const struct web_call *call, struct span own, struct buf *headers);
+/* Do that for each record that stays within the limits of the stream, which may be NULL. */
+void api_trace_batch(const struct web_call *call, const struct catalog_stream *stream,
+                     struct buf *batch);
 /* Check the parameters `key` and `filter`. Returns false after web_fail. */
 bool api_check_keys(struct web_call *call);
 /* Append a list such as 7,10-12 as a field of OffsetRanges. Returns false if it is malformed. */
