@@ -14,7 +14,7 @@
 #include "adminctl/messages/tasks.h"
 #include "adminctl/records/message.h"
 
-enum { LOOK_MS = 100, TEXT_MAX = 256, REPLY_BYTES_MAX = 1 << 20 };
+enum { LOOK_MS = 100, TEXT_MAX = 256, REPLY_BYTES_MAX = 1 << 20, TRACE_HEADERS = 2 };
 
 /* A request whose command runs. */
 struct open_request {
@@ -22,6 +22,7 @@ struct open_request {
     struct task task;
     struct buf payload;
     struct buf reply_to;
+    struct buf raw;
 };
 
 struct answering {
@@ -57,20 +58,44 @@ static void note_error(struct answering *self, int error)
     }
 }
 
-/* `failure` is the text that the requester gets as an error; NULL: the request has succeeded. */
-static void send_reply(struct answering *self, struct rg_bytes reply_to, struct rg_bytes payload,
-                       const char *failure)
+/* Put the traceparent and tracestate of a request's EsMessage into `headers`. Returns how many. */
+static size_t copy_trace(struct rg_bytes raw, struct rg_header headers[TRACE_HEADERS])
 {
-    struct rg_header header = {message_bytes(REPLY_FAILURE_HEADER), message_bytes(failure)};
-    struct rg_es_message message = {
-        .payload = payload, .headers = &header, .header_count = failure != NULL};
+    const struct rg_es_delivery request = {.raw = raw};
+    size_t count = 0;
+    size_t cursor = 0;
+    for (struct rg_header one; count < TRACE_HEADERS && rg_es_header(&request, &cursor, &one);) {
+        struct span name = span_make(one.name.data, one.name.size);
+        if (str_is_any_case(name, "traceparent") || str_is_any_case(name, "tracestate")) {
+            headers[count++] = one;
+        }
+    }
+    return count;
+}
+
+/* `raw` is the request's EsMessage. `failure` is the text that the requester gets as an error;
+ * NULL: the request has succeeded. */
+static void send_reply(struct answering *self, struct rg_bytes reply_to, struct rg_bytes raw,
+                       struct rg_bytes payload, const char *failure)
+{
+    struct rg_header headers[1 + TRACE_HEADERS] = {
+        {message_bytes(REPLY_FAILURE_HEADER), message_bytes(failure)}};
+    size_t own = failure != NULL;
+    struct rg_es_message message = {.payload = payload,
+                                    .headers = headers + 1 - own,
+                                    .header_count = own + copy_trace(raw, headers + 1)};
     int result = rg_reply_message(self->ctl->client, reply_to, &message);
-    if (result == RG_ERR_TOO_LARGE) {
-        header.value = message_bytes(failure != NULL ? failure : "the reply is too large");
-        message = (struct rg_es_message){.headers = &header, .header_count = 1};
+    if (result == RG_ERR_TOO_LARGE && message.header_count != own) { /* try without the trace */
+        message.header_count = own;
         result = rg_reply_message(self->ctl->client, reply_to, &message);
     }
-    self->failed += message.header_count;
+    if (result == RG_ERR_TOO_LARGE) {
+        failure = failure != NULL ? failure : "the reply is too large";
+        headers[0].value = message_bytes(failure);
+        message = (struct rg_es_message){.headers = headers, .header_count = 1};
+        result = rg_reply_message(self->ctl->client, reply_to, &message);
+    }
+    self->failed += failure != NULL;
     self->answered += result == RG_OK;
     self->late += result == RG_ERR_RS_CLOSED;
     self->unsure += result == RG_ERR_TIMEOUT;
@@ -107,8 +132,11 @@ static void start_command(struct answering *self, const struct rg_es_delivery *d
         {"RAILGUN_TIME_LEFT_MS", left_ms != UINT32_MAX ? STR_FORMAT(16, "%" PRIu32, left_ms) : ""}};
     buf_set(&request->payload, span_make(delivery->payload.data, delivery->payload.size));
     buf_set(&request->reply_to, span_make(delivery->reply_to.data, delivery->reply_to.size));
-    request->task.exec = (struct exec){
-        .input = bytes_in(&request->payload), .output_max = REPLY_BYTES_MAX, .needs_error = true};
+    buf_set(&request->raw, span_make(delivery->raw.data, delivery->raw.size));
+    request->task.exec = (struct exec){.input = bytes_in(&request->payload),
+                                       .message = buf_span(&request->raw),
+                                       .output_max = REPLY_BYTES_MAX,
+                                       .needs_error = true};
     list_push_back(&self->open, &request->of_answering);
     self->open_count++;
     int error =
@@ -130,13 +158,15 @@ static void finish_commands(struct answering *self)
             continue;
         }
         task->output.size = task->output.size > REPLY_BYTES_MAX ? 0 : task->output.size;
-        send_reply(self, bytes_in(&request->reply_to), bytes_in(&task->output),
+        send_reply(self, bytes_in(&request->reply_to), bytes_in(&request->raw),
+                   bytes_in(&task->output),
                    task->outcome != TASK_DONE ? buf_text(&task->reason) : NULL);
         list_remove(&request->of_answering);
         self->open_count--;
         task_release(task);
         buf_release(&request->payload);
         buf_release(&request->reply_to);
+        buf_release(&request->raw);
         mem_free(request);
     }
 }
@@ -157,7 +187,7 @@ static bool take(struct answering *self, uint32_t wait_ms)
     } else if (self->command != NULL) {
         start_command(self, &delivery);
     } else {
-        send_reply(self, delivery.reply_to,
+        send_reply(self, delivery.reply_to, delivery.raw,
                    self->text != NULL ? message_bytes(self->text) : delivery.payload, NULL);
     }
     self->busy_ms = ctl_now_ms();
@@ -229,7 +259,7 @@ static const char *given_to;
 static const struct option_spec reply_specs[] = {
     {"exec", 'e', OPTION_TEXT, &answering.command, "CMD",
      "run CMD for each request (payload on its input, RAILGUN_TOPIC, RAILGUN_KEY, "
-     "RAILGUN_TIME_LEFT_MS); its output is the reply"},
+     "RAILGUN_TIME_LEFT_MS, RAILGUN_HEADER_NAME); its output is the reply"},
     {"concurrency", 0, OPTION_NUMBER, &answering.concurrency, "N",
      "with --exec: run up to N commands at once (default 1)"},
     {"max-work", 0, OPTION_DURATION, &answering.max_work_ms, "TIME",

@@ -150,7 +150,9 @@ static void start_command(struct jobs *self, struct place *place)
         {"RAILGUN_NULL", rg_record_is_null(record) ? "true" : ""},
         {"RAILGUN_KEY", record->key.data}};
     struct task *task = &place->job.task;
-    task->exec = (struct exec){.input = record->payload, .output_max = self->options.output_max};
+    task->exec = (struct exec){.input = record->payload,
+                               .message = buf_span(&place->raw),
+                               .output_max = self->options.output_max};
     int error =
         task_start(self->tasks, task, self->member->command, variables, OPTIONS_COUNT(variables));
     if (error != 0) {

@@ -15,6 +15,7 @@
 #include "common/store/fs.h"
 
 #include "adminctl/records/guard.h"
+#include "adminctl/records/header_variables.h"
 
 enum { EXEC_READ_BYTES = 64 << 10 }; /* all that a pipe holds, so that no line is torn */
 
@@ -84,6 +85,7 @@ int exec_start(struct exec *self, const char *command, const struct exec_variabl
         if (self->is_guarded) {
             guard_enter();
         }
+        header_variables_set(self->message);
         run_in_child(command, variables, variable_count, theirs);
     }
     for (int i = 0; i < EXEC_PIPES; i++) {

@@ -29,9 +29,10 @@ struct exec {
     struct rg_bytes input; /* what is not written yet */
     struct buf *output;
     size_t output_max;
-    bool is_guarded;  /* guard.h */
-    bool wants_error; /* keep `line`, if nobody can tell the difference */
-    bool needs_error; /* keep `line` in any case, so the command's errors never see a terminal */
+    struct span message; /* the Record or EsMessage whose headers the command gets */
+    bool is_guarded;     /* guard.h */
+    bool wants_error;    /* keep `line`, if nobody can tell the difference */
+    bool needs_error;    /* keep `line` in any case, so the command's errors never see a terminal */
 
     pid_t pid;             /* the caller reaps it */
     int pipes[EXEC_PIPES]; /* our ends of its standard input, output and error; -1: none */
