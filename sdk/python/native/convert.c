@@ -120,7 +120,10 @@ bool message_from(struct keep *keep, PyObject *const parts[4], struct rg_message
     if (pairs == Py_None) {
         return true;
     }
-    if (!PyList_Check(pairs) && (PyDict_Check(pairs) || PyObject_HasAttrString(pairs, "items"))) {
+    bool is_plain = PyList_Check(pairs) || PyDict_Check(pairs);
+    if (!is_plain && PyObject_HasAttrString(pairs, "multi_items")) { /* such as a HeaderMap */
+        pairs = keep_object(keep, PyObject_CallMethod(pairs, "multi_items", NULL));
+    } else if (PyDict_Check(pairs) || (!is_plain && PyObject_HasAttrString(pairs, "items"))) {
         pairs = keep_object(keep, PyMapping_Items(pairs));
     }
     if (pairs == NULL || (pairs = keep_items(keep, pairs)) == NULL) {

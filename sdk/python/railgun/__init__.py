@@ -11,6 +11,7 @@ from . import aio, push
 from ._blocking import Client, Consumer, Delivery, Reader, Receipt, Stream, Subscription, connect
 from ._errors import (ClosedError, DeniedError, Error, NoRespondersError, NotFoundError,
                       ResponderFailedError, TimeoutError, UsageError, WrongOffsetError)
+from ._headers import HeaderMap
 from ._native import VERSION, Message, Offset, Record
 from ._timers import Cancelled, CancelTimer, NewTimer, Timer
 from ._topics import Reply
@@ -19,11 +20,12 @@ from ._values import (Append, Data, DeadLetter, Event, GroupInfo, Headers, Mode,
 
 __version__ = VERSION
 __all__ = ["Append", "CancelTimer", "Cancelled", "Client", "ClosedError", "Consumer", "Data",
-           "DeadLetter", "Delivery", "DeniedError", "Error", "Event", "GroupInfo", "Headers",
-           "Message", "Mode", "NewRecord", "NewTimer", "NoRespondersError", "NotFoundError",
-           "Offset", "Reader", "Receipt", "Record", "Reply", "ResponderFailedError", "Start",
-           "Stream", "StreamId", "StreamInfo", "Subscription", "Texts", "TimeoutError", "Timer",
-           "UsageError", "WrongOffsetError", "aio", "connect", "push"]
+           "DeadLetter", "Delivery", "DeniedError", "Error", "Event", "GroupInfo", "HeaderMap",
+           "Headers", "Message", "Mode", "NewRecord", "NewTimer", "NoRespondersError",
+           "NotFoundError", "Offset", "Reader", "Receipt", "Record", "Reply",
+           "ResponderFailedError", "Start", "Stream", "StreamId", "StreamInfo", "Subscription",
+           "Texts", "TimeoutError", "Timer", "UsageError", "WrongOffsetError", "aio", "connect",
+           "push"]
 
 for _class in (Error, *Error.__subclasses__()):  # tracebacks show the public name
     _class.__module__ = __name__
