@@ -100,10 +100,12 @@ def library_jobs(build: Path) -> list[Job]:
     tables = [DEBIAN_PYTHON, "-B", "tests/gateways/table_storm.py", str(build)]
     mirrors = [DEBIAN_PYTHON, "-B", "tests/gateways/mirror_storm.py", str(build), "4", "2", "3"]
     shop = [DEBIAN_PYTHON, "-B", "tests/sdk/shop_example.py", str(build)]
+    headers = [DEBIAN_PYTHON, "-B", "tests/gateways/header_routes.py", str(build)]
     library = {"PYTHONPATH": f"{build}/sdk/python"}
     return [
         Job("sdk/workers", storm, 60, is_long=True),
         Job("sdk/shop", shop, 30, environment=library),
+        Job("sdk/headers", headers, 20, environment=library),
         Job("sdk/tables", tables, 30, environment=library),
         Job("sdk/mirrors", mirrors, 90, environment=library, is_long=True),
     ] + [
