@@ -350,7 +350,7 @@ static int amqp_import(struct ctl *ctl)
 }
 
 const struct command amqp_commands[] = {
-    {.usage = "adminctl amqp VERB ...", .summary = "move in from RabbitMQ"},
+    {.usage = "adminctl amqp VERB ...", .summary = "import and export RabbitMQ's definitions"},
     {.usage = "adminctl amqp import FILE [--dry-run] [--skip KIND:NAME]",
      .summary = "create RabbitMQ's queues, exchanges and users",
      .help = "Create the queues, exchanges, bindings, policies and users of a file from "

@@ -10,6 +10,7 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/gateways/amqp_declared.h"
+#include "common/gateways/amqp_json.h"
 #include "common/gateways/amqp_names.h"
 #include "common/wire/message.h"
 #include "common/wire/mode.h"
@@ -472,6 +473,20 @@ static uint32_t role_verbs(const Railgun__User *user, struct span namespace_)
 {
     uint32_t verbs = user_verbs(user);
     return (verbs & ACCESS_OPERATE) != 0 || span_is(namespace_, user->namespace_) ? verbs : 0;
+}
+
+json_t *amqp_user_tags(uint32_t verbs)
+{
+    return (verbs & ACCESS_ROOT) != 0      ? json_pack("[s]", "administrator")
+           : (verbs & ACCESS_OPERATE) != 0 ? json_pack("[ss]", "monitoring", "policymaker")
+                                           : json_pack("[s]", "management");
+}
+
+json_t *amqp_user_item(const Railgun__User *user)
+{
+    return json_pack("{so ss ss so}", "name", value_of_text(span_of(amqp_user_login(user))),
+                     "password_hash", "", "hashing_algorithm", "rabbit_password_hashing_sha256",
+                     "tags", amqp_user_tags(user_verbs(user)));
 }
 
 void amqp_user_put_namespaces(const Railgun__User *user, struct buf *out)

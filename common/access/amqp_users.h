@@ -26,6 +26,11 @@ bool amqp_user_is_plain(const Railgun__User *user);
 /* Would an import of its permissions give the user the rules that it has? */
 bool amqp_user_is_importable(const Railgun__User *user);
 
+/* Return RabbitMQ's tags for a set of `enum access_verb`. */
+json_t *amqp_user_tags(uint32_t verbs);
+/* Return the user as an item of RabbitMQ's definitions, with an empty password hash. */
+json_t *amqp_user_item(const Railgun__User *user);
+
 /* Append the user's own namespace, and the others that its rules open, each with a newline. */
 void amqp_user_put_namespaces(const Railgun__User *user, struct buf *out);
 /* Does a role or a rule allow anything with the namespace's queues or exchanges? */

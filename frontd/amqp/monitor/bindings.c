@@ -128,11 +128,8 @@ static void add(struct manage_call *call, const struct amqp_binding *binding)
     if (!fits_path(call, binding) || !listing_wants(call, binding->source)) {
         return;
     }
-    json_t *item = json_copy(call->cursor.item);
+    json_t *item = amqp_export_binding(call->cursor.item, binding);
     put_properties(&properties, binding);
-    value_set(item, "source", value_of_text(binding->source));
-    value_set(item, "routing_key", value_of_text(binding->key));
-    value_set(item, "arguments", value_of_table(binding->arguments));
     value_set(item, "properties_key", value_of_text(buf_span(&properties)));
     listing_add(call, item);
 }
@@ -155,9 +152,8 @@ static void begin_destination(struct manage_call *call, struct destination desti
     buf_set(&cursor->lines, line_set_text(destination.lines));
     cursor->at = 0;
     json_decref(cursor->item);
-    cursor->item = json_pack("{so so ss}", "vhost", value_of_text(buf_span(&call->vhost)),
-                             "destination", value_of_text(declared.name), "destination_type",
-                             destination.is_exchange ? "exchange" : "queue");
+    cursor->item =
+        amqp_export_destination(buf_span(&call->vhost), declared.name, destination.is_exchange);
     if (destination.is_queue && !call->is_export) { /* from the default exchange */
         add(call, &(struct amqp_binding){.source = span_of(""), .key = declared.name});
     }

@@ -74,11 +74,7 @@ size_t exchanges_count(const struct manage_call *call)
 
 static void add(struct manage_call *call, const struct amqp_declared *exchange)
 {
-    json_t *item = json_pack(
-        "{so so so sb sb sb so}", "name", value_of_text(exchange->name), "vhost",
-        value_of_text(buf_span(&call->vhost)), "type", value_of_text(exchange->type), "durable",
-        exchange->is_durable, "auto_delete", exchange->is_auto_delete, "internal",
-        exchange->is_internal, "arguments", value_of_table(exchange->arguments));
+    json_t *item = amqp_export_exchange(buf_span(&call->vhost), exchange);
     if (exchange->name.size != 0) {
         json_decref(vhost_put_policy(call, exchange, item));
     }

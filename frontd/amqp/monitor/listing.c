@@ -368,11 +368,7 @@ void listing_of_definitions(struct manage_call *call)
                    : manage_has(call, ACCESS_ROOT)       ? 0
                                                          : OF_USERS;
     call->is_export = true;
-    buf_append_text(&self->out,
-                    "{\"rabbit_version\":\"" MANAGE_RABBITMQ_VERSION
-                    "\",\"rabbitmq_version\":\"" MANAGE_RABBITMQ_VERSION
-                    "\",\"product_name\":\"Railgun\",\"product_version\":\"" RAILGUN_VERSION
-                    "\",\"global_parameters\":[");
+    buf_append_text(&self->out, "{" AMQP_EXPORT_HEAD ",\"global_parameters\":[");
     if (first == OF_USERS) {
         buf_append_text(&self->out, "],\"users\":[],\"permissions\":[");
     }

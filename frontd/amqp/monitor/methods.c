@@ -13,36 +13,17 @@
 
 enum { GOT_BYTES_MAX = 16 << 20 }; /* then a get takes no further message */
 
-/* --- fields. rabbitmqadmin sends flags and numbers in quotes. --- */
-
-static void unquote(json_t *body, const char *names)
-{
-    for (struct span rest = span_of(names); rest.size != 0;) {
-        LOCAL_BUF(name);
-        buf_append(&name, str_take(&rest, ' '));
-        json_t *value = json_loads(item_text(body, buf_text(&name)), JSON_DECODE_ANY, NULL);
-        if (json_is_boolean(value) || json_is_integer(value)) {
-            value_set(body, buf_text(&name), json_incref(value));
-        }
-        json_decref(value);
-    }
-}
+/* --- fields --- */
 
 /* If the field is absent, *number stays. Returns false if the call was refused. */
 static bool read_number(struct manage_call *call, json_t *object, const char *name, uint64_t max,
                         uint64_t *number)
 {
-    unquote(object, name);
-    const json_t *value = json_object_get(object, name);
-    if (value == NULL || json_is_null(value)) {
-        return true;
+    LOCAL_BUF(problem);
+    if (!value_read_number(object, name, max, number, &problem)) {
+        manage_refuse(call, 400, "%s", buf_text(&problem));
     }
-    if (!json_is_integer(value) || (uint64_t) json_integer_value(value) > max) {
-        manage_refuse(call, 400, "\"%s\" must be a number from 0 to %" PRIu64, name, max);
-        return false;
-    }
-    *number = (uint64_t) json_integer_value(value);
-    return true;
+    return problem.size == 0;
 }
 
 static bool is_set(const struct manage_call *call, const char *param)
@@ -56,7 +37,7 @@ static bool is_set(const struct manage_call *call, const char *param)
 static void declare(struct manage_call *call, struct amqp_method method, bool exists)
 {
     LOCAL_BUF(arguments);
-    unquote(call->body, "durable auto_delete internal");
+    value_unquote(call->body, "durable auto_delete internal");
     if (manage_check_fields(call, call->body, "", "type durable auto_delete internal arguments")) {
         method.durable = item_flag(call->body, "durable", true);
         method.auto_delete = item_flag(call->body, "auto_delete", false);
@@ -138,51 +119,16 @@ static json_t *properties_of(const struct amqp_message *message)
     return object;
 }
 
-/* Append a property as it is on the wire, without its length. Returns false if it was refused. */
-static bool put_property(struct manage_call *call, json_t *given, size_t index, struct buf *out)
-{
-    const struct amqp_property_form *property = &amqp_property_forms[index];
-    const json_t *value = json_object_get(given, property->name);
-    uint64_t number = 0;
-    if (index == AMQP_HEADERS) {
-        (void) item_table(given, property->name, out); /* returns `out` */
-        return manage_check_fields(call, given, "", property->name);
-    }
-    if (property->number_size != 0) {
-        bool is_valid = read_number(call, given, property->name,
-                                    property->number_size == 1 ? UINT8_MAX : INT64_MAX, &number);
-        amqp_put_number(out, property->number_size, number);
-        return is_valid;
-    }
-    if (!json_is_string(value) || json_string_length(value) > AMQP_SHORT_MAX) {
-        manage_refuse(call, 400, "\"%s\" must be a text of at most 255 bytes", property->name);
-        return false;
-    }
-    buf_append(out, span_make(json_string_value(value), json_string_length(value)));
-    return true;
-}
-
 /* The message borrows from `room`. Returns false if the call was refused. */
 static bool read_properties(struct manage_call *call, struct buf *room,
                             struct amqp_message *message)
 {
-    json_t *given = json_object_get(call->body, "properties");
-    size_t starts[AMQP_PROPERTY_COUNT + 1] = {0};
-    bool is_given[AMQP_PROPERTY_COUNT];
-    for (size_t i = 0; i < AMQP_PROPERTY_COUNT; i++) {
-        const json_t *value = json_object_get(given, amqp_property_forms[i].name);
-        is_given[i] = value != NULL && !json_is_null(value);
-        if (is_given[i] && !put_property(call, given, i, room)) {
-            return false;
-        }
-        starts[i + 1] = room->size;
+    LOCAL_BUF(problem);
+    if (!value_read_properties(json_object_get(call->body, "properties"), room, message,
+                               &problem)) {
+        manage_refuse(call, 400, "%s", buf_text(&problem));
     }
-    const char *all = buf_text(room);
-    for (size_t i = 0; i < AMQP_PROPERTY_COUNT; i++) {
-        message->properties[i] =
-            is_given[i] ? span_make(all + starts[i], starts[i + 1] - starts[i]) : (struct span){0};
-    }
-    return true;
+    return problem.size == 0;
 }
 
 /* --- publish --- */

@@ -13,14 +13,13 @@
 
 #include "common/gateways/amqp_declared.h"
 #include "common/gateways/amqp_definitions.h"
+#include "common/gateways/amqp_export.h"
+#include "common/gateways/amqp_json.h"
 #include "common/gateways/amqp_message.h"
 #include "common/gateways/amqp_method.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/http/web/web.h"
-
-/* The release whose API this is. Libraries choose their requests by it. */
-#define MANAGE_RABBITMQ_VERSION "4.2.5"
 
 /* What all calls share. */
 struct monitor {
@@ -147,22 +146,6 @@ __attribute__((format(printf, 3, 4))) void manage_refuse(struct manage_call *cal
                                                          const char *format, ...);
 void manage_refuse_missing(struct manage_call *call);
 void manage_fail(struct manage_call *call, int error, struct span detail);
-
-/* --- values.c. Functions that take a json_t take its reference. --- */
-
-/* Bytes that are not UTF-8 are replaced. */
-json_t *value_of_text(struct span text);
-json_t *value_of_number(uint64_t number);
-json_t *value_of_table(struct span table);
-void value_set(json_t *object, const char *name, json_t *value);
-void value_append(json_t *array, json_t *value);
-void value_write(struct buf *out, json_t *value);
-/* Find a member such as "message_stats.publish". The result is borrowed, or NULL. */
-json_t *value_find(json_t *object, struct span path);
-/* Keep only these members, whose paths are separated by commas. */
-json_t *value_pick(json_t *object, struct span paths);
-/* Append the text with %XX for all but letters, digits and "-._". */
-void value_escape(struct buf *out, struct span text);
 
 /* --- listing.c --- */
 

@@ -233,8 +233,8 @@ static void overview_respond(struct manage_call *call)
         exchanges += exchanges_count(call);
     }
     json_t *overview = json_pack(
-        "{ss ss ss ss ss ss so ss sb so so s{}}", "rabbitmq_version", MANAGE_RABBITMQ_VERSION,
-        "management_version", MANAGE_RABBITMQ_VERSION, "product_name", "Railgun", "product_version",
+        "{ss ss ss ss ss ss so ss sb so so s{}}", "rabbitmq_version", AMQP_RABBITMQ_VERSION,
+        "management_version", AMQP_RABBITMQ_VERSION, "product_name", "Railgun", "product_version",
         RAILGUN_VERSION, "erlang_version", "", "cluster_name", UUID_TEXT(&frontd->cluster), "node",
         probes_node_name(frontd->node), "rates_mode", "basic", "disable_stats", false,
         "exchange_types", exchange_types(), "listeners", listeners_of(frontd), "queue_totals");

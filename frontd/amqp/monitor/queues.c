@@ -66,15 +66,11 @@ static json_t *queue_item(const struct manage_call *call, const struct catalog_s
     LOCAL_BUF(room);
     struct amqp_declared queue;
     (void) amqp_queue_read(stream->name, stream->spec, &room, &queue); /* it is one */
-    json_t *item = json_pack("{so so ss sb sb sb so ss so}", "name", value_of_text(queue.name),
-                             "vhost", value_of_text(buf_span(&call->vhost)), "type",
-                             amqp_queue_is_quorum(&queue) ? "quorum" : "classic", "durable",
-                             queue.is_durable, "auto_delete", queue.is_auto_delete, "exclusive",
-                             queue.owner.size != 0, "arguments", value_of_table(queue.arguments),
-                             "state", "running", "node", probes_node_name(stream->home));
+    json_t *item = amqp_export_queue(buf_span(&call->vhost), &queue);
+    value_set(item, "exclusive", json_boolean(queue.owner.size != 0));
+    value_set(item, "state", json_string("running"));
+    value_set(item, "node", probes_node_name(stream->home));
     value_set(item, "internal", json_false());
-    value_set(json_object_get(item, "arguments"), "x-queue-type",
-              json_incref(json_object_get(item, "type")));
     if (call->is_export && web_param(call->web, "VHOST") != NULL) {
         (void) json_object_del(item, "type"); /* RabbitMQ exports it only for a whole cluster */
     }

@@ -51,13 +51,6 @@ struct span users_login_of(const struct manage_call *call, struct span user)
     return found != NULL ? span_of(amqp_user_login(found)) : user.size != 0 ? user : span_of(GUEST);
 }
 
-static json_t *tags_of(uint32_t verbs)
-{
-    return (verbs & ACCESS_ROOT) != 0      ? json_pack("[s]", ADMINISTRATOR)
-           : (verbs & ACCESS_OPERATE) != 0 ? json_pack("[ss]", "monitoring", "policymaker")
-                                           : json_pack("[s]", "management");
-}
-
 const char *users_name_in_path(const struct manage_call *call)
 {
     const Railgun__User *user = user_in_path(call);
@@ -69,8 +62,9 @@ void whoami_get(struct manage_call *call)
     const struct identity *who = &manage_session(call)->who;
     struct span name = call->login.size != 0 ? buf_span(&call->login)
                                              : users_login_of(call, span_or_empty(who->user));
-    manage_respond(call, 200,
-                   json_pack("{so so}", "name", value_of_text(name), "tags", tags_of(who->verbs)));
+    manage_respond(
+        call, 200,
+        json_pack("{so so}", "name", value_of_text(name), "tags", amqp_user_tags(who->verbs)));
 }
 
 /* Put the names of the wanted users into the cursor's lines. */
@@ -118,12 +112,10 @@ static bool visit_users(struct manage_call *call,
 
 static void add_user(struct manage_call *call, const Railgun__User *user)
 {
-    struct span name = span_of(amqp_user_login(user));
-    if (listing_wants(call, name)) {
-        listing_add(call,
-                    json_pack("{so so ss ss s{}}", "name", value_of_text(name), "tags",
-                              tags_of(user_verbs(user)), "password_hash", "", "hashing_algorithm",
-                              "rabbit_password_hashing_sha256", "limits"));
+    if (listing_wants(call, span_of(amqp_user_login(user)))) {
+        json_t *item = amqp_user_item(user);
+        value_set(item, "limits", json_object());
+        listing_add(call, item);
     }
 }
 

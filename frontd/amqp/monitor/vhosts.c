@@ -4,7 +4,6 @@
 
 #include "common/access/amqp_users.h"
 #include "common/base/err.h"
-#include "common/base/name.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_policy.h"
 #include "common/gateways/amqp_queue.h"
@@ -35,15 +34,9 @@ void vhosts_put_all(struct manage_call *call, struct buf *namespaces)
     mem_free(all);
 }
 
-/* "/" always leads to the caller's own namespace, but other callers would misunderstand that name
- * for any namespace but the default one. */
 void vhosts_put_name(const struct manage_call *call, struct span namespace_, struct buf *out)
 {
-    if (span_is(namespace_, NAME_NAMESPACE) && span_equal(namespace_, buf_span(&call->home))) {
-        buf_append_text(out, "/");
-    } else {
-        amqp_name_decode(out, namespace_, span_of(""));
-    }
+    amqp_export_vhost_name(out, namespace_, buf_span(&call->home));
 }
 
 bool vhosts_enter(struct manage_call *call, struct span namespace_)
@@ -84,14 +77,13 @@ struct span vhost_settings(const struct manage_call *call)
 bool vhosts_source(struct manage_call *call)
 {
     struct stats stats = {0};
-    const char *type = amqp_default_type_is_quorum(vhost_settings(call)) ? "quorum" : "classic";
     if (!listing_wants(call, buf_span(&call->vhost))) {
         return true;
     }
-    json_t *item =
-        json_pack("{so ss s[] ss sb s{ss s[] ss}}", "name", value_of_text(buf_span(&call->vhost)),
-                  "description", "", "tags", "default_queue_type", type, "tracing", false,
-                  "metadata", "description", "", "tags", "default_queue_type", type);
+    json_t *item = amqp_export_vhost(buf_span(&call->vhost), vhost_settings(call));
+    value_set(item, "description", json_string(""));
+    value_set(item, "tags", json_array());
+    value_set(item, "tracing", json_false());
     if (listing_needs(call, "message")) {
         queues_add_stats(call, &stats);
         stats_put_lengths(&stats, item);
@@ -118,21 +110,6 @@ json_t *vhost_put_policy(const struct manage_call *call, const struct amqp_decla
     return value_of_table(amqp_policy_find(settings, object, &room));
 }
 
-/* In definitions, an operator policy is a parameter. */
-static json_t *policy_item(const struct manage_call *call, const struct amqp_policy *policy)
-{
-    json_t *item =
-        json_pack("{so so so sI}", "pattern", value_of_text(policy->pattern), "apply-to",
-                  value_of_text(policy->apply_to), "definition", value_of_table(policy->definition),
-                  "priority", (json_int_t) policy->priority);
-    if (policy->is_operators && call->is_export) {
-        item = json_pack("{ss so}", "component", "operator_policy", "value", item);
-    }
-    value_set(item, "vhost", value_of_text(buf_span(&call->vhost)));
-    value_set(item, "name", value_of_text(policy->name));
-    return item;
-}
-
 static bool list_policies(struct manage_call *call, bool are_operators)
 {
     LOCAL_BUF(room);
@@ -141,7 +118,7 @@ static bool list_policies(struct manage_call *call, bool are_operators)
                            : span_of("");
     for (struct amqp_policy policy; amqp_policy_next(&rest, &room, &policy);) {
         if (policy.is_operators == are_operators && listing_wants(call, policy.name)) {
-            listing_add(call, policy_item(call, &policy));
+            listing_add(call, amqp_export_policy(buf_span(&call->vhost), &policy, call->is_export));
         }
     }
     return true;

@@ -1,12 +1,15 @@
-/* values: makes, searches and writes the JSON of the management API. No I/O. */
-#include "frontd/amqp/monitor/private.h"
+/* amqp_json: see the header. Owns nothing. */
+#include "common/gateways/amqp_json.h"
 
 #include <ctype.h>
+#include <inttypes.h>
 #include <math.h>
 
 #include "common/base/json.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/gateways/amqp_definitions.h"
+#include "common/gateways/amqp_show.h"
 #include "common/gateways/amqp_text.h"
 
 json_t *value_of_text(struct span text)
@@ -137,4 +140,80 @@ void value_escape(struct buf *out, struct span text)
         bool is_plain = isalnum(byte) || byte == '-' || byte == '.' || byte == '_';
         buf_printf(out, is_plain ? "%c" : "%%%02X", byte);
     }
+}
+
+/* --- reading --- */
+
+void value_unquote(json_t *object, const char *names)
+{
+    for (struct span rest = span_of(names); rest.size != 0;) {
+        LOCAL_BUF(name);
+        buf_append(&name, str_take(&rest, ' '));
+        json_t *value = json_loads(item_text(object, buf_text(&name)), JSON_DECODE_ANY, NULL);
+        if (json_is_boolean(value) || json_is_integer(value)) {
+            value_set(object, buf_text(&name), json_incref(value));
+        }
+        json_decref(value);
+    }
+}
+
+bool value_read_number(json_t *object, const char *name, uint64_t max, uint64_t *number,
+                       struct buf *problem)
+{
+    value_unquote(object, name);
+    const json_t *value = json_object_get(object, name);
+    if (value == NULL || json_is_null(value)) {
+        return true;
+    }
+    if (!json_is_integer(value) || (uint64_t) json_integer_value(value) > max) {
+        buf_printf(problem, "\"%s\" must be a number from 0 to %" PRIu64, name, max);
+        return false;
+    }
+    *number = (uint64_t) json_integer_value(value);
+    return true;
+}
+
+/* Append a property as it is on the wire, without its length. */
+static bool put_property(json_t *given, size_t index, struct buf *out, struct buf *problem)
+{
+    const struct amqp_property_form *property = &amqp_property_forms[index];
+    const json_t *value = json_object_get(given, property->name);
+    uint64_t number = 0;
+    if (index == AMQP_HEADERS) {
+        (void) item_table(given, property->name, out); /* returns `out` */
+        return item_check(given, "", property->name, problem);
+    }
+    if (property->number_size != 0) {
+        uint64_t max = property->number_size == 1 ? UINT8_MAX : INT64_MAX;
+        bool is_valid = value_read_number(given, property->name, max, &number, problem);
+        amqp_put_number(out, property->number_size, number);
+        return is_valid;
+    }
+    if (!json_is_string(value) || json_string_length(value) > AMQP_SHORT_MAX) {
+        buf_printf(problem, "\"%s\" must be a text of at most 255 bytes", property->name);
+        return false;
+    }
+    buf_append(out, span_make(json_string_value(value), json_string_length(value)));
+    return true;
+}
+
+bool value_read_properties(json_t *given, struct buf *room, struct amqp_message *message,
+                           struct buf *problem)
+{
+    size_t starts[AMQP_PROPERTY_COUNT + 1] = {0};
+    bool is_given[AMQP_PROPERTY_COUNT];
+    for (size_t i = 0; i < AMQP_PROPERTY_COUNT; i++) {
+        const json_t *value = json_object_get(given, amqp_property_forms[i].name);
+        is_given[i] = value != NULL && !json_is_null(value);
+        if (is_given[i] && !put_property(given, i, room, problem)) {
+            return false;
+        }
+        starts[i + 1] = room->size;
+    }
+    const char *all = buf_text(room);
+    for (size_t i = 0; i < AMQP_PROPERTY_COUNT; i++) {
+        message->properties[i] =
+            is_given[i] ? span_make(all + starts[i], starts[i + 1] - starts[i]) : (struct span){0};
+    }
+    return true;
 }
