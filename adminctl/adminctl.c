@@ -52,15 +52,11 @@ static int run(struct ctl *ctl, const struct option_spec *specs, size_t spec_cou
         print_help(specs, spec_count);
         return CTL_OK;
     }
-    if (strcmp(argv[at], "--version") == 0) {
+    if (strcmp(argv[at], "--version") == 0 || strcmp(argv[at], "version") == 0) {
         (void) printf("adminctl %s\n", RAILGUN_VERSION);
         return CTL_OK;
     }
-    const struct command *command = verbs_find(NULL, argv[at]);
-    if (command == NULL) {
-        return manual_refuse(argv[at]);
-    }
-    result = verbs_run(command, ctl, argc - at, argv + at);
+    result = manual_run(ctl, argc - at, argv + at);
     rg_close(&ctl->client);
     return result;
 }

@@ -5,8 +5,10 @@
 #include <strings.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/text.h"
 #include "common/show/suggest.h"
+#include "common/wire/message.h"
 
 const char manual_exit_codes[] = "Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 conflict, "
                                  "5 unavailable, 6 denied";
@@ -29,14 +31,14 @@ static const char *command_of_verb(const char *verb)
     return NULL;
 }
 
-int manual_refuse(const char *typed)
+static int refuse(const char *typed)
 {
     const char *synonym = suggest_synonym(typed);
     const char *verb = command_of_verb(synonym != NULL ? synonym : typed);
-    if (text_is_among(span_of(typed), "topic topics")) {
-        return ctl_usage("unknown command '%s': Kafka topics are streams, in `adminctl stream ls`; "
-                         "for the topics of ephemeral messages, use `adminctl es`",
-                         typed);
+    if (strcmp(typed, "restart") == 0) {
+        return ctl_usage("unknown command 'restart': use `adminctl down`, then `adminctl up`; with "
+                         "the package, `systemctl restart railgun.target`. In a cluster, begin "
+                         "with `adminctl node drain NODE`");
     }
     if (text_is_among(span_of(typed), "kv bucket buckets table tables")) {
         return ctl_usage(
@@ -56,7 +58,7 @@ int manual_refuse(const char *typed)
         suggest.best = verb;
     } else if (strcmp(typed, "apply") == 0) {
         suggest.best = "stream ensure -f";
-    } else if (strcmp(typed, "version") == 0 || strcasecmp(typed, "-v") == 0) {
+    } else if (strcasecmp(typed, "-v") == 0) {
         suggest.best = "--version";
     } else if (typed[0] == '-') {
         return options_refuse(typed);
@@ -64,6 +66,39 @@ int manual_refuse(const char *typed)
     return suggest.best != NULL
                ? ctl_usage("unknown command '%s': did you mean '%s'?", typed, suggest.best)
                : ctl_usage("unknown command '%s'", typed);
+}
+
+/* Run `adminctl NOUN VERB` with these further words. */
+static int run_as(struct ctl *ctl, const char *noun, const char *verb, int count, char **words)
+{
+    char **all = MEM_NEW_ARRAY((size_t) count + 3, char *);
+    all[0] = borrowed(noun);
+    all[1] = borrowed(verb);
+    memcpy(all + 2, words, (size_t) count * sizeof(*words));
+    int result = verbs_run(verbs_find(NULL, noun), ctl, count + 2, all);
+    mem_free(all);
+    return result;
+}
+
+int manual_run(struct ctl *ctl, int argc, char **argv)
+{
+    const struct command *command = verbs_find(NULL, argv[0]);
+    if (command != NULL) {
+        return verbs_run(command, ctl, argc, argv);
+    }
+    if (strcmp(argv[0], "health") == 0) {
+        return run_as(ctl, "cluster", "status", argc - 1, argv + 1);
+    }
+    if (!text_is_among(span_of(argv[0]), "acl acls")) {
+        return refuse(argv[0]);
+    }
+    if (argc > 1 && argv[1][0] != '-' && !verbs_means(argv[1], "ls")) {
+        return ctl_usage("unknown command '%s %s': `adminctl acl ls` lists the ACLs from Kafka's "
+                         "tools. To change rights, use `adminctl user set NAME --rule RULE`",
+                         argv[0], argv[1]);
+    }
+    int used = argc > 1 && argv[1][0] != '-' ? 2 : 1;
+    return run_as(ctl, "user", "acls", argc - used, argv + used);
 }
 
 /* --- the manual page, in roff --- */
@@ -203,9 +238,7 @@ static int cmd_help(struct ctl *ctl)
         all[1] = words[2];
         all[2] = NULL;
     }
-    const struct command *command = verbs_find(NULL, words[0]);
-    return command != NULL ? verbs_run(command, ctl, ctl->argument_count + 1, all)
-                           : manual_refuse(words[0]);
+    return manual_run(ctl, ctl->argument_count + 1, all);
 }
 
 const struct command manual_commands[] = {

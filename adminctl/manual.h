@@ -6,8 +6,9 @@
 
 #include "adminctl/base/verbs.h"
 
-/* Report an unknown command and suggest a similar one. Returns CTL_USAGE. */
-int manual_refuse(const char *typed);
+/* Run the command that argv[0] names or means, and return its exit code. For an unknown command,
+ * suggest a similar one. */
+int manual_run(struct ctl *ctl, int argc, char **argv);
 
 extern const char manual_exit_codes[];
 

@@ -13,32 +13,36 @@
 
 /* The sections of --help. A command that is in none is listed at the end. */
 static const char *const sections[][2] = {
-    {"Streams and Kafka topics", "stream pub read timer dedup erasure events mirror amqp"},
+    {"Streams and Kafka topics", "stream pub read timer dedup erasure events mirror"},
     {"Tables", "get put del keys"},
-    {"Consumers", "consume group queue dlq pipe push"},
+    {"Consumers", "consume group dlq pipe push"},
+    {"AMQP's queues and exchanges", "queue binding policy amqp"},
     {"Ephemeral messages and requests", "es req reply"},
     {"Connecting", "context login auth"},
     {"Nodes and clusters", "up down cluster node store restore"},
     {"Users and limits", "user namespace quota cert"},
-    {"Finding faults", "status top connection doctor debug explain fsck inspect"},
+    {"Finding faults", "status top logs connection doctor debug explain fsck inspect"},
     {"Other commands", "bench help completion"},
 };
 
 /* A name, and what other programs call it. A real name comes before an alias. */
 static const char *const noun_aliases[][2] = {
-    {"stream", "streams str"},
+    {"stream", "streams str topic topics"},
     {"group", "groups consumer consumers"},
     {"context", "contexts ctx profile"},
     {"connection", "connections conn conns client clients"},
     {"namespace", "namespaces ns"},
     {"queue", "queues"},
-    {"node", "nodes"},
+    {"binding", "bindings"},
+    {"policy", "policies"},
+    {"node", "nodes server servers broker brokers"},
     {"user", "users"},
     {"quota", "quotas"},
     {"push", "pushes"},
     {"mirror", "mirrors"},
     {"timer", "timers schedule schedules"},
     {"es", "exchange exchanges"},
+    {"logs", "log"},
     {"pub", "publish produce"},
     {"req", "request"},
     {NULL},
@@ -180,10 +184,17 @@ static const char *find_elsewhere(const char *name, const char *typed)
         {"group", "lag", "group ls"},
         {"group", "reset", "group seek"},
         {"group", "next", "consume STREAM -g GROUP"},
-        {"queue", "info", "stream info NAME"},
-        {"queue", "purge", "stream purge NAME"},
-        {"queue", "delete", "stream delete NAME"},
+        {"stream", "pub", "pub STREAM"},
+        {"stream", "produce", "pub STREAM"},
+        {"stream", "consume", "consume STREAM -g GROUP"},
+        {"stream", "sub", "es sub MATCHER"},
         {"node", "info", "node ls"},
+        {"node", "report", "node ls"},
+        {"node", "status", "cluster status"},
+        {"node", "check", "cluster status"},
+        {"node", "start", "up"},
+        {"node", "run", "up"},
+        {"node", "stop", "down"},
         {"user", "info", "user ls"},
         {"namespace", "create", "-N NAME stream ensure STREAM"},
     };
@@ -223,6 +234,13 @@ static int refuse_verb(const char *name, const struct verb *verbs, size_t count,
     return ctl_usage("unknown command '%s %s'; choose one of: %s", name, typed, buf_text(&names));
 }
 
+/* A queue is a stream, so `adminctl queue purge` is `adminctl stream purge`. */
+static bool is_verb_of_queue(const char *typed)
+{
+    return typed != NULL && (verbs_means(typed, "purge") || verbs_means(typed, "info") ||
+                             verbs_means(typed, "delete"));
+}
+
 int verbs_run(const struct command *command, struct ctl *ctl, int argc, char **argv)
 {
     static char name[32];
@@ -254,6 +272,10 @@ int verbs_run(const struct command *command, struct ctl *ctl, int argc, char **a
         at--;
     }
     const struct command *row = typed != NULL ? verbs_find(command, typed) : NULL;
+    if (row == NULL && strcmp(name, "queue") == 0 && is_verb_of_queue(typed)) {
+        (void) str_copy(name, sizeof(name), span_of("stream")); /* it fits */
+        row = verbs_find(verbs_find(NULL, name), typed);
+    }
     if (row == NULL) {
         return refuse_verb(name, verbs, count, typed);
     }

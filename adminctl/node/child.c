@@ -20,6 +20,7 @@
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
 #include "common/base/str.h"
+#include "common/bus/presence.h"
 #include "common/store/fs.h"
 
 enum { LOG_TAIL_BYTES = 4096 };
@@ -90,8 +91,9 @@ bool child_hear(struct child *self)
 
 const char *child_log_name(const struct child *self, char out[CHILD_NAME_SIZE + 8])
 {
+    const char *name = self->instance == 0 ? self->daemon : self->name;
     (void) snprintf(out, CHILD_NAME_SIZE + 8, "%s.log",
-                    self->instance == 0 ? self->daemon : self->name);
+                    strcmp(name, PRESENCE_GATEWAY_NAME) == 0 ? "gateway" : name);
     return out;
 }
 

@@ -59,7 +59,8 @@ void child_end_with(pid_t parent, int number);
 /* Read the daemon's notifications. Returns true if it has just become ready. */
 bool child_hear(struct child *self);
 
-/* Returns the name of the daemon's log file in DIR/log: "frontd.log", "frontd-1.log". */
+/* Returns the name of the daemon's log file in DIR/log: "frontd.log", "frontd-1.log",
+ * "gateway.log". */
 const char *child_log_name(const struct child *self, char out[CHILD_NAME_SIZE + 8]);
 /* The last error in the daemon's log; "" if there is none. */
 void child_last_error(const struct child *self, const struct child_place *place,

@@ -49,8 +49,8 @@ const struct command queue_commands[] = {
      .help = "List the queues of AMQP clients, with the messages that are ready, those that "
              "consumers hold, and the arguments. DYING counts dead letters that have yet to leave, "
              "and LETTERS those that wait for their target. "
-             "A queue is a stream: `stream info` shows its bindings, and the other commands for "
-             "streams take its name, too.",
+             "A queue is a stream, so the commands for streams take its name. `queue info`, "
+             "`queue purge` and `queue delete` are other names for three of them.",
      .more_options = listing_both_options,
      .run = queue_ls},
     {0},

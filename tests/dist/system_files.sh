@@ -6,7 +6,7 @@ set -Eeuo pipefail
 site=$1 certificate=$2
 cd "$(mktemp -d)"
 exec 4>&2
-trap '{ echo "FAILED in line $LINENO"; tail -n 9 ./*/log/{frontd-15,pushd}.log said; } >&4' ERR
+trap '{ echo "FAILED in line $LINENO"; tail -n 9 ./*/log/{gateway,pushd}.log said; } >&4' ERR
 trap '{ adminctl down --dir source; adminctl down --dir home; } &> /dev/null; rm -rf "$PWD"' EXIT
 export RAILGUN_ISOLATED=true
 for daemon in FRONTD ROUTERD LOGD RAFTD TIERD PUSHD; do export "RAILGUN_${daemon}_HTTP_PORT=0"; done
@@ -40,7 +40,7 @@ mirror nats "tls://localhost:$(address source nats | cut -d: -f2)" &> said
 mirror kafka "kafka://$(address source kafka)" &> said
 
 # OIDC, and a push.
-eventually grep "the issuer's keys are known" home/log/frontd-15.log
+eventually grep "the issuer's keys are known" home/log/gateway.log
 home stream ensure jobs &> said
 home push ensure jobs shop --url "$site/jobs" &> said
 home pub jobs apple &> said

@@ -56,6 +56,27 @@ def who(options: str = "", **env: str) -> tuple[str | None, str]:
     return answer["user"], answer["server"]
 
 
+def test_the_guesses_of_other_brokers_users_work(node: Node) -> None:
+    with home(node, "guesses"):
+        ctl("topic create jobs")
+        ctl("pub jobs x")
+        assert data("topics")[0]["name"] == data("queue info jobs")["name"] == "jobs"
+        expect("queue purge jobs", 2, "--yes jobs")
+        assert data("queue purge jobs --yes jobs")["purged"] == 1
+        ctl("topic delete jobs --yes jobs")
+        assert ctl("version") == ctl("--version")
+        assert data("server ls")[0].keys() == data("node ls")[0].keys()
+        assert data("health").keys() == data("cluster status").keys()
+        assert data("acl") == data("acl list") == data("user acls")
+        expect("acl create", 2, "user set NAME --rule")
+        expect("server check", 2, "cluster status")
+    logs = node.adminctl("logs")
+    assert "==> gateway.log <==" in logs and "==> logd.log <==" in logs, logs
+    first = node.log().splitlines()[0]
+    assert node.adminctl("logs", "gateway", "-n", "1M").splitlines()[1] == first
+    expect(f"logs -d {node.dir}/none", 3, "--dir")
+
+
 def test_each_context_has_its_own_cluster_and_token(node: Node) -> None:
     with home(node) as folder, Node("--routerd", "1") as other:
         here, there = who()[1], who(f"-d {other.dir}")[1]
@@ -151,7 +172,6 @@ def test_the_verbs_of_other_tools_work(node: Node) -> None:
         assert data("group rm jobs workers --yes workers")["context"] == "here"
         ctl("stream rm jobs --yes jobs")
         assert data("stream ls") == []
-        expect("topic ls", 2, "Kafka topics are streams, in `adminctl stream ls`")
         for plural, noun in ("streams", "stream"), ("consumers", "group"), ("exchanges", "es"):
             assert len(data(f"{plural} -A")) == len(data(f"{noun} ls -A"))
         for line, hint in {

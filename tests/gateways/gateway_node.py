@@ -138,7 +138,14 @@ class Node:
 
     def log(self) -> str:
         """Return the log of the gateway."""
-        return (self.dir / "log/frontd-15.log").read_text(errors="replace")
+        return self.log_of("frontd-15")
+
+    def log_of(self, daemon: str) -> str:
+        """Return the log of a daemon, such as "logd". Release 0.5.0 has no gateway.log."""
+        gateway = self.dir / "log/gateway.log"
+        is_gateway = daemon == "frontd-15" and gateway.exists()
+        file = gateway if is_gateway else self.dir / f"log/{daemon}.log"
+        return file.read_text(errors="replace")
 
     def metric(self, name: str, daemon: str = "logd-0") -> int:
         """Return the sum of a daemon's metric. `name` is without "railgun_"."""
@@ -150,8 +157,7 @@ class Node:
 
     def pid(self, daemon: str) -> int:
         """Return the newest process of a daemon, such as "logd"."""
-        log = (self.dir / f"log/{daemon}.log").read_text(errors="replace")
-        return int(re.findall(r'event="starting".* pid=(\d+)', log)[-1])
+        return int(re.findall(r'event="starting".* pid=(\d+)', self.log_of(daemon))[-1])
 
     def kill(self, daemon: str, how: int = signal.SIGKILL) -> None:
         """Send a signal to a daemon. If it dies, the node starts it again."""

@@ -98,7 +98,7 @@ TEST_WITHIN(an_error_names_its_own_cause_and_the_next_command, 60)
         {"subscribe a.b", "did you mean 'es sub'?"},
         {"list", "did you mean 'stream ls'?"},
         {"purge s", "did you mean 'stream purge'?"},
-        {"version", "did you mean '--version'?"},
+        {"restart", "`adminctl down`, then `adminctl up`"},
         {"-V", "did you mean '--version'?"},
         {"--hlep", "unknown option --hlep: did you mean --help?"},
         {"pub s x --header a", "--header: 'a' is not NAME=VALUE"},
