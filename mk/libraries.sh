@@ -42,6 +42,7 @@ glib-2.0 glib.h 2.68 GLIB_CHECK_VERSION(2, 68, 0)
 libpcre2-8 pcre2posix.h
 libisal isa-l/crc.h
 libcares ares.h
+libyaml yaml.h
 libxcrypt crypt.h
 liblz4 lz4frame.h
 cjose cjose/version.h

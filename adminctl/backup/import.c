@@ -121,7 +121,7 @@ static int stream_import(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    lines.is_text = given_format == FORMAT_JSONL;
+    lines.is_text = lines.has_json = given_format == FORMAT_JSONL;
     result = given_keep_times ? import_times(ctl, ctl->arguments[0], given_like, path, &lines)
                               : publish_file(ctl, path, &lines);
     pub_close(&lines);
@@ -133,7 +133,10 @@ const struct command import_commands[] = {
      .summary = "publish the records of a file",
      .help =
          "Publish the records of a file, or of standard input, that `stream export` has written. "
-         "They get new offsets and, by default, new times. Each is stored exactly once, even if "
+         "The output of `kcat -J`, of `rpk topic consume`, and of a `get` in RabbitMQ's management "
+         "API works too.\n"
+         "The records get new offsets and, by default, new times. Each is stored exactly once, "
+         "even if "
          "servers fail.\nIf "
          "the import is interrupted, repeat the command: a stream with dedup.mode optional leaves "
          "out "

@@ -35,7 +35,7 @@ struct import {
     uint64_t records;
     uint64_t first_us; /* the times of the first and the last record so far */
     uint64_t last_us;
-    struct buf headers;
+    struct record_json_room room;
     struct buf encoded; /* the current record */
     char problem[RECORD_JSON_PROBLEM_SIZE];
 };
@@ -156,7 +156,7 @@ static const char *read_record(struct import *self, uint8_t *line, size_t size, 
 {
     struct record_json record;
     const char *problem =
-        record_json_read_strictly(line, size, &self->headers, &record, self->problem);
+        record_json_read_strictly(line, size, &self->room, &record, self->problem);
     if (problem != NULL) {
         return problem;
     }
@@ -219,7 +219,7 @@ static int fill(struct import *self, struct lines *lines)
     self->refill.result = add_lines(self, lines, &progress);
     int result = refill_end(&self->refill);
     (void) progress_stop(&progress); /* the time is not shown */
-    buf_release(&self->headers);
+    record_json_room_release(&self->room);
     buf_release(&self->encoded);
     return result;
 }

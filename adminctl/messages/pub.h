@@ -103,6 +103,7 @@ struct pub_batch {
     struct buf text;
     uint32_t partitions[PUB_BATCH_LINES]; /* in a topic */
     /* An import has these in the place of `messages`: */
+    struct record_json_room room;
     struct buf records;
     size_t starts[PUB_BATCH_LINES + 1];
     /* The first line after the batch is no record, and this is why. NULL: no such line. */

@@ -110,13 +110,13 @@ static uint32_t partition_of(const struct pub *pub, struct rg_bytes key)
 /* Make the records from lines in JSON. They end before the first line that is no record. */
 static void batch_read_json(struct pub_batch *self, const struct pub *pub)
 {
-    LOCAL_BUF(room);
     struct record_json record;
     self->problem = NULL;
     for (size_t i = 0; i < self->count; i++) {
         struct span line = batch_part(self, 2 * i);
-        self->problem = record_json_read_strictly(self->text.data + (line.data - self->text.data),
-                                                  line.size, &room, &record, self->problem_text);
+        self->problem =
+            record_json_read_strictly(self->text.data + (line.data - self->text.data), line.size,
+                                      &self->room, &record, self->problem_text);
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;
@@ -204,6 +204,7 @@ void pub_batch_destroy(struct pub_batch **self)
 {
     buf_release(&(*self)->text);
     buf_release(&(*self)->records);
+    record_json_room_release(&(*self)->room);
     MEM_FREE(*self);
 }
 

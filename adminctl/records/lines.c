@@ -112,9 +112,21 @@ static const uint8_t *lines_find_end(const struct lines *self, size_t from)
                : memmem(self->text.data + from, size, self->delimiter.data, self->delimiter.size);
 }
 
+static struct span unread(const struct lines *self)
+{
+    return span_after(buf_span(&self->text), self->start);
+}
+
 bool lines_is_ready(const struct lines *self)
 {
     struct pollfd input = {.fd = self->fd, .events = POLLIN};
+    struct json_split split = self->split;
+    size_t size = 0;
+    if (self->has_json && !self->at_end) {
+        return json_split_next(&split, unread(self), false, &(struct span){0}, &size) !=
+                   JSON_SPLIT_MORE ||
+               poll(&input, 1, 0) > 0;
+    }
     return self->at_end || lines_find_end(self, self->start) != NULL || poll(&input, 1, 0) > 0;
 }
 
@@ -125,7 +137,7 @@ static bool has_lone_return(const struct lines *self, struct span line)
            span_find(line, '\r') + 1 < line.size;
 }
 
-int lines_next(struct lines *self, struct span *ret_line)
+static int next_line(struct lines *self, struct span *ret_line)
 {
     for (;;) {
         const uint8_t *found = lines_find_end(self, self->scanned);
@@ -167,6 +179,32 @@ int lines_next(struct lines *self, struct span *ret_line)
             return error;
         }
     }
+}
+
+int lines_next(struct lines *self, struct span *ret_line)
+{
+    while (self->has_json && !self->was_stopped) {
+        size_t size = 0;
+        enum json_split_result found =
+            json_split_next(&self->split, unread(self), self->at_end, ret_line, &size);
+        if (found == JSON_SPLIT_LINES) {
+            self->has_json = false;
+            break;
+        }
+        self->scanned = self->start += size;
+        if (found != JSON_SPLIT_MORE) {
+            return found == JSON_SPLIT_VALUE;
+        }
+        if (self->text.size - self->start > LINES_TEXT_BYTES_MAX) {
+            self->has_json = false; /* the end of the object is unknown */
+            return ERR_TOO_LARGE;
+        }
+        int error = lines_fill(self);
+        if (error < 0) {
+            return error;
+        }
+    }
+    return next_line(self, ret_line);
 }
 
 bool lines_count_rest(struct lines *self, uint64_t *ret_count)

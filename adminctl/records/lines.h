@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/json_split.h"
 #include "common/base/span.h"
 
 /* Above the highest limit that can be configured for a record. With `is_text`, a line may be
@@ -25,6 +26,10 @@ struct lines {
     /* The input is text: skip a UTF-8 byte order mark. Not for payloads, which may begin with any
      * bytes. May be set after lines_init. */
     bool is_text;
+    /* The input is JSON. If it is a list, or has indented objects, each object counts as a line.
+     * May be set after lines_init. */
+    bool has_json;
+    struct json_split split;
     bool has_bom;          /* the first line began with a byte order mark */
     bool has_lone_returns; /* the first line has a \r before its end */
     bool at_end;

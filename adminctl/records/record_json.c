@@ -3,6 +3,7 @@
 
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/gateways/peer_record.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -15,6 +16,9 @@ const char *record_json_read(uint8_t *line, size_t size, struct buf *room,
     if (size >= 2 && line[0] == 0x1f && line[1] == 0x8b) {
         return "it is compressed with gzip. Decompress it first: gzip -dc FILE | adminctl stream "
                "import STREAM";
+    }
+    if (span_is(span_make(line, size), "[")) { /* see json_split_next */
+        return "the list has no end: is the file cut off?";
     }
     size_t most = min_u64(size / HEADER_SIZE_MIN + 1, HEADERS_MAX);
     void *headers = buf_reserve(room, most * sizeof(struct record_json_header));
@@ -45,13 +49,40 @@ static void note_unknown(void *ud, struct span field, bool is_of_header)
     }
 }
 
-const char *record_json_read_strictly(uint8_t *line, size_t size, struct buf *room,
-                                      struct record_json *ret_record,
-                                      char text[RECORD_JSON_PROBLEM_SIZE])
+static const char *read_own(uint8_t *line, size_t size, struct buf *room,
+                            struct record_json *ret_record, char text[RECORD_JSON_PROBLEM_SIZE])
 {
     text[0] = '\0';
     const char *problem = record_json_read(line, size, room, ret_record, note_unknown, text);
     return problem == NULL && text[0] != '\0' ? text : problem;
+}
+
+const char *record_json_read_strictly(uint8_t *line, size_t size, struct record_json_room *room,
+                                      struct record_json *ret_record,
+                                      char text[RECORD_JSON_PROBLEM_SIZE])
+{
+    LOCAL_BUF(reason);
+    LOCAL_BUF(translated);
+    buf_set(&room->line, span_make(line, size)); /* reading overwrites the line */
+    const char *problem = read_own(line, size, &room->headers, ret_record, text);
+    if (problem == NULL) {
+        return NULL;
+    }
+    enum peer_result result = peer_record_translate(buf_span(&room->line), &translated, &reason);
+    if (result == PEER_UNKNOWN) {
+        return problem;
+    }
+    if (result == PEER_REFUSED) {
+        return str_format(text, RECORD_JSON_PROBLEM_SIZE, "%.190s", buf_text(&reason));
+    }
+    buf_set(&room->line, buf_span(&translated));
+    return read_own(room->line.data, room->line.size, &room->headers, ret_record, text);
+}
+
+void record_json_room_release(struct record_json_room *self)
+{
+    buf_release(&self->headers);
+    buf_release(&self->line);
 }
 
 /* batch_append leaves out what is empty, and Kafka's clients would read that as null. */

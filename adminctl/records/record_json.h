@@ -11,9 +11,17 @@
 const char *record_json_read(uint8_t *line, size_t size, struct buf *room,
                              struct record_json *ret_record, record_json_unknown_fn *unknown,
                              void *ud);
-/* The same, but a field that cannot be stored is a problem, which is described in `text`. */
+
+/* What a record borrows besides its line. Zeroed is empty. */
+struct record_json_room {
+    struct buf headers;
+    struct buf line;
+};
+void record_json_room_release(struct record_json_room *self);
+/* Like record_json_read, but a field that cannot be stored is a problem, which is described in
+ * `text`. It also reads the records of other brokers' tools (common/gateways/peer_record.h). */
 enum { RECORD_JSON_PROBLEM_SIZE = 200 };
-const char *record_json_read_strictly(uint8_t *line, size_t size, struct buf *room,
+const char *record_json_read_strictly(uint8_t *line, size_t size, struct record_json_room *room,
                                       struct record_json *ret_record,
                                       char text[RECORD_JSON_PROBLEM_SIZE]);
 /* Append the record to a RecordBatch. */

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/conf_text.h"
+#include "common/run/conf_yaml.h"
 #include "common/show/fields.h"
 #include "common/wire/scan.h"
 #include "common/wire/settings.h"
@@ -289,13 +290,17 @@ static int root_take(struct planfile *self, const config_setting_t *root, struct
     return error;
 }
 
-int planfile_parse(struct span text, struct planfile *ret_file, struct buf *problem)
+typedef int parse_fn(struct span text, config_t *ret_config, unsigned *ret_line,
+                     struct buf *problem);
+
+static int parse_with(parse_fn *parse, struct span text, struct planfile *ret_file,
+                      struct buf *problem)
 {
     struct planfile file = {0};
     LOCAL_BUF(reason);
     config_t config;
     unsigned line = 0;
-    int error = conf_text_parse(text, &config, &line, &reason);
+    int error = parse(text, &config, &line, &reason);
     if (error != 0) {
         if (line != 0) {
             buf_printf(problem, "line %u: ", line);
@@ -312,6 +317,18 @@ int planfile_parse(struct span text, struct planfile *ret_file, struct buf *prob
     }
     *ret_file = file;
     return 0;
+}
+
+/* Both languages allow `streams:`, so a text that is a valid plan in libconfig's stays one. */
+int planfile_parse(struct span text, struct planfile *ret_file, struct buf *problem)
+{
+    size_t size = problem->size;
+    int error = parse_with(conf_text_parse, text, ret_file, problem);
+    if (error == 0 || !conf_yaml_is_likely(text)) {
+        return error;
+    }
+    problem->size = size;
+    return parse_with(conf_yaml_parse, text, ret_file, problem);
 }
 
 int planfile_load(const char *path, struct planfile *ret_file, struct buf *problem)

@@ -1,5 +1,5 @@
 /* planfile: reads a file that describes streams, their groups, and exchanges, in the same language
- * as the daemons' configuration (libconfig). Each object becomes an Ensure.
+ * as the daemons' configuration (libconfig), or in YAML or JSON. Each object becomes an Ensure.
  *
  *     streams = (
  *       { name = "orders"; version = 2; max_age = "7d";

@@ -2,7 +2,7 @@
 # deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|check-all|lint|deb|dist|qemu|packages|pods|caches|java|frameworks|bench
 # Root or sudo is needed only where a package is missing.
 set -eu
-packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libisal-dev libssl-dev libcurl4-openssl-dev libcjose-dev libjansson-dev libcrypt-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev zlib1g-dev libglib2.0-dev tzdata"
+packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libisal-dev libssl-dev libcurl4-openssl-dev libcjose-dev libjansson-dev libcrypt-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev zlib1g-dev libglib2.0-dev libyaml-dev tzdata"
 check="mold check libsubunit-dev strace procps iproute2 curl ca-certificates openssl jq xz-utils librdkafka-dev libnats-dev kcat"
 check="$check python3 python3-pip python3-dev python3-croniter python3-cryptography python3-websockets python3-zstandard python3-kafka python3-lz4 python3-snappy python3-confluent-kafka python3-pika"
 tests="$check ccache sudo btrfs-progs prometheus unbound chromium git python3-pytest python3-gevent python3-venv nginx haproxy nats-server"

@@ -8,7 +8,7 @@ trap 'rm -f "$ours" "$theirs"' EXIT
 find "$1" -name '*.o' ! -path '*/tests/*' ! -name '*.pb-c.o' ! -path '*/lib/*' ! -path '*/mk/*' \
     -exec nm --defined-only -g {} + 2> /dev/null |
     awk 'NF == 3 && $3 != "main" { print $3 }' | sort -u > "$ours"
-for library in czmq zmq protobuf-c db config curl cjose jansson glib-2.0 isal crypt c m subunit; do
+for library in czmq zmq protobuf-c db config curl cjose jansson glib-2.0 isal yaml crypt c m subunit; do
     path=$(gcc -print-file-name=lib$library.so)
     case $path in */libc.so | */libm.so) path=$(dirname "$path")/$(basename "$path").6 ;; esac
     [ -e "$path" ] || path=$(find /lib /usr/lib -name "lib$library.so.6" | head -1)

@@ -76,6 +76,35 @@ TEST(a_mistake_in_a_plan_file_is_refused_with_its_line)
         "a/g is in the file twice");
 }
 
+TEST(a_mistake_in_yaml_or_json_is_refused_with_its_line)
+{
+    check_refused("streams:\n  - name: a\n    maxage: 1s\n",
+                  "line 3: maxage: no such field: did you mean max_age_ms?");
+    check_refused("{\"streams\": [\n{\"name\": \"a\",\n\"name\": \"b\"}]}",
+                  "line 3: name: is given twice");
+    check_refused("{\"streams\": [\n{\"name\": \"a\"}\n{}]}",
+                  "line 3: did not find expected ',' or ']'");
+    check_refused("streams:\n  - name: a\n    max_age:\n",
+                  "line 3: a value is empty or null: leave its key out");
+    check_refused("streams: &all\n  - name: a\nexchanges: *all\n",
+                  "line 3: aliases are not supported: write the value here");
+    check_refused("streams: []\n---\nstreams: []\n",
+                  "line 3: the file must be one document with keys and values");
+    check_refused("- name: a\n", "line 1: the file must be one document with keys and values");
+    check_refused("streams:\n  - \"name = a; max_age\": 1s\n",
+                  "line 2: a key must be a word of letters, digits, '_' and '.'");
+    check_refused("{a: [[[[[[[[[[[[[[[[[", "line 1: more than 16 levels within one another");
+}
+
+TEST(a_plan_in_the_usual_language_may_have_colons)
+{
+    struct planfile file;
+    LOCAL_BUF(problem);
+    ck_assert_int_eq(planfile_parse(span_of("streams: [ { name: a; } ];"), &file, &problem), 0);
+    ck_assert_str_eq(file.objects[0].name, "a");
+    planfile_release(&file);
+}
+
 TEST(an_empty_plan_file_is_no_error)
 {
     struct planfile file;
