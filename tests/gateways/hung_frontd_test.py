@@ -72,6 +72,7 @@ def test_http_requests_on_connections_that_were_not_accepted_yet(node: Node) -> 
 def test_a_nats_client_gives_up_silently(node: Node) -> None:
     client = Raw(node)
     assert "error" not in client.request("$JS.API.STREAM.CREATE.jet", {"name": "jet"})
+    client.ask()  # a subscription that times out during the hang would end the connection
     with node.hang_gateway():
         client.send("PUB $JS.API.STREAM.DELETE.jet _INBOX.api 0\r\n\r\n")
         wait_in_vain(client.socket, REQUEST_S + 0.1)
