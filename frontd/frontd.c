@@ -86,6 +86,7 @@
 #include "frontd/http/api/records.h"
 #include "frontd/http/api/streams.h"
 #include "frontd/http/api/timers.h"
+#include "frontd/http/api/trace.h"
 
 enum { HOUR_MS = 3600 * 1000 };
 
@@ -93,7 +94,7 @@ enum { HOUR_MS = 3600 * 1000 };
 static const struct web_part *const web_parts[] = {
     &api_streams, &api_publish, &api_read,     &api_queue, &api_topics,   &api_socket,
     &api_tickets, &api_health,  &operate_part, &page_part, &history_part, &api_keys,
-    &api_remove,  &api_timers,  &api_erasures, NULL,
+    &api_remove,  &api_timers,  &api_erasures, &api_trace, NULL,
 };
 
 static void *kafka_start(struct frontd *frontd, struct owner *owner)

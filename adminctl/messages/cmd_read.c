@@ -30,6 +30,7 @@ static bool given_newest_first;
 static const char *given_stream_id;
 static struct rg_read_options given_options;
 static const char *given_key;
+static const char *given_grep;
 static const char *given_format = "%p\\n";
 static const struct option_spec read_specs[] = {
     {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " POSITION_HELP},
@@ -41,6 +42,8 @@ static const struct option_spec read_specs[] = {
     {"filter", 0, OPTION_TEXT, &given_options.filter, "MATCHERS",
      "only records whose keys match, as in 'eu.*.paid,us.#': * is one word, # any number"},
     {"key", 'k', OPTION_TEXT, &given_key, "KEY", "only records with exactly this key"},
+    {"grep", 0, OPTION_TEXT, &given_grep, "TEXT",
+     "only records with this text in their payload, key, ID, or the value of a header"},
     {"last-per-key", 0, OPTION_FLAG, &given_options.last_per_key, NULL,
      "only the newest record of each key"},
     {"newest-first", 0, OPTION_FLAG, &given_newest_first, NULL,
@@ -63,6 +66,21 @@ static bool is_new_key(const struct rg_record *record)
     return hash_put(listed, span_make(key, record->key.size), key) == NULL;
 }
 
+static bool has_text(struct rg_bytes bytes)
+{
+    return bytes.size != 0 && memmem(bytes.data, bytes.size, given_grep, strlen(given_grep)) != NULL;
+}
+
+static bool is_grepped(const struct rg_record *record)
+{
+    bool has = has_text(record->payload) || has_text(record->key) || has_text(record->id);
+    struct rg_header header;
+    for (size_t cursor = 0; !has && rg_record_header(record, &cursor, &header);) {
+        has = has_text(header.value);
+    }
+    return has;
+}
+
 /* In a table, a value means little without its key. Errors are left to the reader. */
 static bool shows_keys(struct ctl *ctl)
 {
@@ -75,7 +93,7 @@ static bool shows_keys(struct ctl *ctl)
 
 static bool is_before_end(const struct rg_record *record)
 {
-    return record->ts_us < reading.to.value;
+    return record->ts_us < reading.to.value && (given_grep == NULL || is_grepped(record));
 }
 
 /* A key can have records in several partitions, and only frontd finds the newest of them. */
@@ -152,8 +170,9 @@ static int cmd_read(struct ctl *ctl)
         return ctl_usage("read: --filter: %s", problem);
     }
     if ((given_key != NULL && given_key[0] == 0) ||
-        (given_options.filter != NULL && given_options.filter[0] == 0)) {
-        return ctl_usage("read: --key and --filter must not be empty");
+        (given_options.filter != NULL && given_options.filter[0] == 0) ||
+        (given_grep != NULL && given_grep[0] == 0)) {
+        return ctl_usage("read: --key, --filter and --grep must not be empty");
     }
     given_options.key = (struct rg_bytes){given_key, given_key != NULL ? strlen(given_key) : 0};
     ctl->tells_state = given_follow;
@@ -167,7 +186,7 @@ static int cmd_read(struct ctl *ctl)
                           .json = ctl->format == OUTPUT_JSON,
                           .count = given_count,
                           .follow = given_follow,
-                          .wants = listed != NULL ? is_new_key : NULL,
+                          .wants = listed != NULL ? is_new_key : given_grep != NULL ? is_grepped : NULL,
                           .is_selective = given_key != NULL || given_options.filter != NULL ||
                                           given_options.last_per_key};
     if (shows_keys(ctl)) {
@@ -241,7 +260,7 @@ const struct command read_commands[] = {
              "could be written.",
      OPTIONS(read_specs),
      .needs = "newest-first:key",
-     .excludes = "format:json newest-first:to,follow,filter,last-per-key",
+     .excludes = "format:json newest-first:to,follow,filter,grep,last-per-key",
      PARTITIONS(.runs_once = true, .offsets = "stream-id newest-first", .positions = "from to"),
      .run = cmd_read},
     {.usage = "adminctl get STREAM KEY [--format TEXT]",

@@ -48,3 +48,14 @@ int position_parse(const char *text, struct position *ret_position)
     *ret_position = (struct position){from_end ? AT(LAST_N) : AT(OFFSET), number};
     return 0;
 }
+
+int position_parse_time(const char *text, uint64_t *ret_us)
+{
+    struct position position;
+    if (position_parse(text, &position) != 0 || (position.at != RAILGUN__START__AT__AT_FIRST &&
+                                                 position.at != RAILGUN__START__AT__AT_TIMESTAMP)) {
+        return ERR_BAD_FORMAT;
+    }
+    *ret_us = position.at == RAILGUN__START__AT__AT_TIMESTAMP ? position.value : 0;
+    return 0;
+}

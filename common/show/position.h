@@ -13,5 +13,9 @@ struct position {
 
 /* Parse first, latest, an offset, -N, or @TIME. Returns 0 or ERR_BAD_FORMAT. */
 int position_parse(const char *text, struct position *ret_position);
+/* Parse first, which gives 0, or @TIME. Returns 0 or ERR_BAD_FORMAT. */
+int position_parse_time(const char *text, uint64_t *ret_us);
+/* Where a trace begins unless the user says otherwise. */
+#define TRACE_FROM_DEFAULT "@-24h"
 
 #endif

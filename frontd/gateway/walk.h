@@ -1,42 +1,20 @@
-/* walk: the records of a Deliver or a ReadOk, each with its offset, time and attempt. It borrows
- * the answer's bytes, and allocates nothing.
- *
- *     for (struct record_walk walk = record_walk_of(answer); record_walk_next(&walk);) {
- */
+/* walk: begins a walk over the records of an answer (common/wire/record_walk.h). */
 #ifndef FRONTD_GATEWAY_WALK_H
 #define FRONTD_GATEWAY_WALK_H
 
-#include "common/wire/batch.h"
-#include "common/wire/client.view.h"
+#include "common/wire/record_walk.h"
 
 #include "frontd/gateway/gateway.h"
 
-struct record_walk {
-    /* the current record */
-    struct batch_record record;
-    uint64_t offset;
-    uint64_t ts_us;
-    uint32_t attempt; /* the number of this delivery, from 1 */
-    uint32_t failed;  /* how many earlier ones have failed */
-    bool is_again;    /* it was delivered before, though perhaps to no program */
-
-    uint32_t count;    /* of all records */
-    uint32_t taken;    /* with the current one */
-    struct span batch; /* the records after the current one */
-
-    /* only for walk.c */
-    struct view_list skips;
-    struct view_list times;
-    struct view_list redelivered;
-    struct time_mark_view next_time;
-    struct redelivered_view again;
-};
-
 /* An answer without records, such as an Error, gives an empty walk. */
-struct record_walk record_walk_of(const struct gateway_answer *answer);
-struct record_walk record_walk_of_page(const struct read_ok_view *page, struct span batch);
-struct record_walk record_walk_of_delivery(const struct deliver_view *deliver, struct span batch);
-/* Go to the next record. Returns false at the end. */
-bool record_walk_next(struct record_walk *self);
+static inline struct record_walk record_walk_of(const struct gateway_answer *answer)
+{
+    if (answer->type == BODY(READ_OK)) {
+        struct read_ok_view page = read_ok_view(answer->body);
+        return record_walk_of_page(&page, answer->batch);
+    }
+    struct deliver_view deliver = deliver_view(answer->body);
+    return record_walk_of_delivery(&deliver, answer->batch);
+}
 
 #endif

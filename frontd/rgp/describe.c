@@ -354,5 +354,8 @@ int wrap_pending(struct session *self, const struct frame_view *view, const Rail
     int result = group_ref(self, view, stream, span_of_field(pending->group), meta, &group);
     VIEW_WRITE(meta, log_group_ref, WITH(after, pending->after), .has_limit = pending->has_limit,
                .limit = pending->limit);
+    for (size_t i = 0; i < pending->n_offsets; i++) {
+        pb_append_varint(meta, LOG_GROUP_REF__OFFSETS, pending->offsets[i]);
+    }
     return result;
 }

@@ -31,6 +31,7 @@ request_handler_fn handle_delete;
 request_handler_fn handle_undelete;
 request_handler_fn handle_erase;
 request_handler_fn handle_erasures;
+request_handler_fn handle_trace;
 request_handler_fn handle_verify;
 request_handler_fn handle_cancel;
 request_handler_fn handle_describe;

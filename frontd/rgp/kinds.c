@@ -190,6 +190,7 @@ static const struct frame_kind kinds[] = {
     [BODY(ENSURE_ALL)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_ensure_all},
     [BODY(DESCRIBE)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_describe, .has_scope = true},
     [BODY(PREVIEW)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_preview},
+    [BODY(TRACE)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_trace},
     [BODY(LIST)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_list},
     [BODY(ACCESS)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_access},
 };

@@ -8,7 +8,7 @@
 #include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 
-enum { INFO_MEMBERS_MAX = 1000, PENDING_DEFAULT = 1000, PENDING_MAX = 4000 };
+enum { INFO_MEMBERS_MAX = 1000, PENDING_DEFAULT = 1000, PENDING_MAX = 4000, OFFSETS_MAX = 100 };
 
 /* Find the group that a request means; *ret_hosted is NULL if nobody has consumed yet. Returns
  * false if the request was refused. */
@@ -264,6 +264,52 @@ static void pending_append(void *ud, const struct group_pending *pending)
     pb_end(meta, range);
 }
 
+/* The state of a message that the group does not list as pending. */
+static uint32_t unlisted_state(struct group *group, uint64_t offset)
+{
+    if (group == NULL || !group_is_settled(group, offset)) {
+        return RAILGUN__PENDING_RANGE__STATE__UNDELIVERED;
+    }
+    const struct group_dead *dead = &group_replicated(group)->dead;
+    struct range range = group_bypassed(group);
+    if (dead->decided != NULL && ranges_find(dead->decided, offset, &(struct range){0})) {
+        return RAILGUN__PENDING_RANGE__STATE__DYING;
+    }
+    if (dead_list_find(&dead->dead, offset) != NULL) {
+        return RAILGUN__PENDING_RANGE__STATE__DEAD;
+    }
+    return range.first <= offset && offset <= range.last ? RAILGUN__PENDING_RANGE__STATE__BYPASSED
+                                                         : RAILGUN__PENDING_RANGE__STATE__DONE;
+}
+
+static void pending_keep(void *ud, const struct group_pending *pending)
+{
+    *(struct group_pending *) ud = *pending;
+}
+
+/* Append one range for each offset. `group` is NULL if nobody has consumed yet. */
+static void pending_append_offsets(struct groups *self, struct group *group,
+                                   struct view_list offsets)
+{
+    uint64_t offset = 0;
+    for (int left = OFFSETS_MAX; left > 0 && view_next_number(&offsets, &offset); left--) {
+        struct group_pending next = {0};
+        if (group != NULL && offset != 0) {
+            (void) group_pending_list(group, offset - 1, 1, pending_keep, &next); /* one is enough */
+        }
+        if (offset != 0 && next.first == offset) {
+            next.last = offset;
+            pending_append(self, &next);
+        } else {
+            VIEW_WRITE(&self->meta, pending_ok,
+                       WITH_MESSAGE(ranges, pending_range, .first = offset, .last = offset,
+                                    .state = unlisted_state(group, offset)));
+        }
+    }
+    VIEW_WRITE(&self->meta, pending_ok, .by_offsets = true,
+               .paused = group != NULL && group_is_paused(group));
+}
+
 void groups_handle_pending(const struct request *request)
 {
     struct groups *self = request->groups;
@@ -275,9 +321,14 @@ void groups_handle_pending(const struct request *request)
     size_t limit = ref->limit == 0 ? PENDING_DEFAULT : min_u64(ref->limit, PENDING_MAX);
     if (hosted != NULL) {
         groups_tick(self, hosted);
-        if (!group_pending_list(hosted->group, ref->after, limit, pending_append, self)) {
-            pb_append_varint(&self->meta, PENDING_OK__MORE, 1);
-        }
+    }
+    if (ref->offsets.count != 0) {
+        pending_append_offsets(self, hosted != NULL ? hosted->group : NULL, ref->offsets);
+    } else if (hosted != NULL &&
+               !group_pending_list(hosted->group, ref->after, limit, pending_append, self)) {
+        pb_append_varint(&self->meta, PENDING_OK__MORE, 1);
+    }
+    if (hosted != NULL) {
         group_rest(hosted->group);
     }
     groups_answer(self, request->message->ticket, request->message->type, &self->meta);

@@ -122,7 +122,7 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
         WITH(count, page->count), WITH(next_offset, reader->offset),
         WITH(first_offset, stream->first_offset), WITH(end_offset, search_end(search, stream)),
         .unkept_end = reader->is_for_copy ? keep_unkept_end(stream, from) : 0,
-        .version = reader->takes_skips ? stream->version : 0,
+        .searched = search->compared, .version = reader->takes_skips ? stream->version : 0,
         .forgotten_below = reader->forgotten_below, .stable_offset = stream->txns.hidden_from,
         .uncommitted_end = stream->txns.hidden_from != 0 ? stream->next_offset : 0);
     stream_page_append_times(page, meta, READ_OK__TIMES);

@@ -2,6 +2,7 @@
  * Must never move past damaged records without reporting them, unless they cannot matter. */
 #include "logd/readers/search.h"
 
+#include "common/gateways/sought.h"
 #include "logd/stream/body.h"
 #include "logd/keys/key_search.h"
 #include "logd/keys/selection.h"
@@ -43,6 +44,13 @@ const char *search_init(struct search *self, const struct read_view *read)
                              self->only_counts)) {
         return "not with a search by time";
     }
+    if (read->has_sought) {
+        struct sought sought = sought_read(read->sought);
+        if (self->is_by_time || self->only_counts || sought_problem(&sought) != NULL) {
+            return "`sought` needs a value, and does not go with a count or a search by time";
+        }
+        buf_set(&self->sought, read->sought);
+    }
     const char *problem = read->key.size > KEY_READ_SIZE_MAX ? "the key is longer than 4,096 bytes"
                                                              : key_filter_check(read->filter);
     if (problem == NULL && read->key.size == 0 && is_one_key(read->filter)) {
@@ -58,12 +66,13 @@ void search_release(struct search *self)
 {
     key_filter_destroy(&self->filter);
     buf_release(&self->key);
+    buf_release(&self->sought);
 }
 
 bool search_is_set(const struct search *self)
 {
     return self->filter != NULL || self->key.size != 0 || self->last_per_key || self->is_by_time ||
-           self->only_counts || self->last_before != 0;
+           self->only_counts || self->last_before != 0 || self->sought.size != 0;
 }
 
 uint64_t search_end(const struct search *self, const struct stream *stream)
@@ -86,6 +95,7 @@ struct scan {
     uint64_t end; /* no record from here on is wanted */
     uint32_t records_max;
     uint64_t bytes_max;
+    const struct sought *sought; /* NULL: none */
 };
 
 static uint64_t newest_of(const struct scan *self, struct span key)
@@ -114,12 +124,20 @@ static bool wants_newest(const struct search *self)
     return self->last_per_key && self->key.size != 0 && self->last_before == 0;
 }
 
+static bool is_sought(const struct sought *sought, struct span bytes)
+{
+    struct batch_record record;
+    return sought_may_be_in(sought, bytes) && batch_next(&bytes, &record) == 1 &&
+           sought_matches(sought, &record, NULL);
+}
+
 static bool is_wanted(const struct scan *self, const struct page_walk *record)
 {
     const struct search *search = self->search;
     return (self->chosen == NULL || selection_has(self->chosen, record->offset)) &&
            (search->key.size == 0 || span_equal(record->key, buf_span(&search->key))) &&
            key_filter_matches(search->filter, record->key) &&
+           (self->sought == NULL || is_sought(self->sought, record->bytes)) &&
            (!search->last_per_key || self->index == NULL ||
             newest_of(self, record->key) == record->offset ||
             (search->last_before != 0 && is_last_at(self, record->offset)));
@@ -138,10 +156,32 @@ static bool count_match(struct scan *self, uint64_t offset)
     return search->found == NULL || --self->records_max != 0;
 }
 
+/* Move past a page that has no sought record, without a look at each of its records. If the page is
+ * too new, move to the end. Returns false if the page's records must be compared. */
+static bool passes_page(struct scan *self, const struct stream_page *page)
+{
+    struct page_walk first = page_walk_begin(page);
+    uint64_t before_us = self->sought->asked.before_us;
+    if (before_us != 0 && page_walk_next(&first) && first.ts_us >= before_us) {
+        self->offset = self->end;
+        return true;
+    }
+    if (sought_may_be_in(self->sought, page->batch.bytes)) {
+        return false;
+    }
+    self->search->compared += page->count;
+    self->offset = page->base_offset + page->count;
+    return true;
+}
+
 /* Returns false if the pick is full. */
 static bool scan_page(struct scan *self, const struct stream_page *page, struct pick *pick)
 {
+    if (self->sought != NULL && passes_page(self, page)) {
+        return self->offset != self->end;
+    }
     for (struct page_walk walk = page_walk_begin(page); page_walk_next(&walk);) {
+        self->search->compared += self->sought != NULL;
         if (!is_wanted(self, &walk)) {
             continue;
         }
@@ -340,7 +380,12 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
         self->last_per_key = *offset < self->last_before;
         end = self->last_per_key ? min_u64(end, self->last_before) : end;
     }
-    struct scan scan = {self, stream, NULL, NULL, *offset, end, records_max, bytes_max};
+    struct scan scan = {self, stream, NULL, NULL, *offset, end, records_max, bytes_max, NULL};
+    struct sought sought;
+    if (self->sought.size != 0) {
+        sought = sought_read(buf_span(&self->sought));
+        scan.sought = &sought;
+    }
     if (*offset < stream->first_offset || *offset >= end) {
         return ERR_OUT_OF_RANGE;
     }

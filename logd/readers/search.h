@@ -1,5 +1,5 @@
-/* search: finds the records for a read with `filter`, `key`, `last_per_key`, `reaches_ms` or
- * `highest`. */
+/* search: finds the records for a read with `filter`, `key`, `last_per_key`, `sought`,
+ * `reaches_ms` or `highest`. */
 #ifndef LOGD_READERS_SEARCH_H
 #define LOGD_READERS_SEARCH_H
 
@@ -10,6 +10,8 @@
 struct search {
     struct key_filter *filter; /* NULL: none */
     struct buf key;            /* empty: any */
+    struct buf sought;         /* an encoded Sought; empty: any record */
+    uint64_t compared;         /* with `sought`: records, in all calls */
     bool last_per_key;
     bool only_counts;
     bool is_by_time;

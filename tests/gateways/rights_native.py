@@ -277,6 +277,7 @@ row("timers SET CANCEL", stream("pub"), of_stream)
 row("timers GET LIST", stream("sub"), of_stream)
 row("read", stream("sub"), of_stream)
 row("read_state", stream("sub"), of_stream)
+row("trace", stream("sub"), of_stream, sought={"value": "k"})
 row("purge", stream("manage"), of_stream)
 row("preview", stream("manage"), lambda t: {"purge": of_stream(t)})
 row("preview, of a seek", group("manage"),

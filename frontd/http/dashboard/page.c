@@ -19,8 +19,9 @@
     FILE(overview, js) FILE(poll, js) FILE(rates, js) FILE(records, js) FILE(streams, js)          \
     FILE(table, js) FILE(topics, js) FILE(dialog, js) FILE(dead, js) FILE(removal, js)             \
     FILE(search, js) FILE(settings, js) FILE(partitions, js) FILE(keys, js) FILE(scope, js)        \
-    FILE(lists, js) FILE(controls, js) FILE(mirrors, js) FILE(timers, js) FILE(queues, js)        \
-    FILE(deleted, js) FILE(drain, js) FILE(exchanges, js) FILE(stalls, js) FILE(kafka_group, js)
+    FILE(lists, js) FILE(controls, js) FILE(mirrors, js) FILE(timers, js) FILE(queues, js)         \
+    FILE(deleted, js) FILE(drain, js) FILE(exchanges, js) FILE(stalls, js) FILE(kafka_group, js)   \
+    FILE(trace, js)
 /* clang-format on */
 
 #define INCLUDE(name, end) WEB_FILE(page_##name, "frontd/http/dashboard/page/" #name "." #end);

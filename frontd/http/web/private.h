@@ -10,7 +10,7 @@
 #include "frontd/http/web/server.h"
 
 enum {
-    WEB_PARTS_MAX = 16,
+    WEB_PARTS_MAX = 24,
     WEB_HEAD_BYTES_MAX = 32 << 10,
     WEB_OUTPUT_BYTES = 128 << 10, /* with more output queued, a connection has no room */
 };

@@ -87,6 +87,13 @@ def read_state(scene: Scene) -> Case:
     return Case(lambda: scene.client.ask("read_state", stream=stream)["state"]["end_offset"], 4)
 
 
+@operation("trace")
+def trace(scene: Scene) -> Case:
+    stream = scene.stream(records=3)
+    sought = {"value": "no such record"}
+    return Case(lambda: scene.client.ask("trace", stream=stream, sought=sought)["searched"], 3)
+
+
 @operation("preview")
 def preview_purge(scene: Scene) -> Case:
     stream = scene.stream(records=3)

@@ -12,6 +12,7 @@ import { records } from "./records.js";
 import { stream, streams } from "./streams.js";
 import { timers } from "./timers.js";
 import { topics } from "./topics.js";
+import { trace } from "./trace.js";
 
 /** @typedef {(route: Route) => import("./dom.js").Child[]} View */
 
@@ -22,10 +23,10 @@ import { topics } from "./topics.js";
 const VIEWS = new Map(Object.entries({
   "": overview, nodes, streams, groups, topics, mirrors, connections, users, "mirrors/*": mirror,
   "streams/*": stream, "streams/*/records": records, "streams/*/groups/*": group,
-  "streams/*/timers": timers,
+  "streams/*/timers": timers, trace,
 }));
 const MENU =
-  ["Overview", "Nodes", "Streams", "Groups", "Topics", "Mirrors", "Connections", "Users"];
+  ["Overview", "Nodes", "Streams", "Groups", "Topics", "Trace", "Mirrors", "Connections", "Users"];
 const FOR_OPERATORS = ["nodes", "mirrors", "connections", "users"];
 
 /** Aborted when the user changes. */

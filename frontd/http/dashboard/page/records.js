@@ -131,7 +131,7 @@ function browser(route, scope) {
     text: text.value, ...only(scope.partition) });
   const controls = form(() => go(names, { from: start.value(), ...chosen() }),
     partitionChoice(scope, chosen), ...start.fields, field("Key", key), field("Filter", filter),
-    field("Payload contains", text), field("Records", which),
+    field("Contains", text), field("Records", which),
     h("button", { class: "primary" }, "Show"),
     !isWhole && button(isFollowing ? "Stop following" : "Follow live",
       () => go(names, { ...chosen(), follow: isFollowing ? "" : 1 })));

@@ -1,4 +1,4 @@
-// Finds records of a stream. The node selects them by key. The page looks into their payloads, so
+// Finds records of a stream. The node selects them by key. The page looks into their contents, so
 // it reads only a limited part of the stream at a time.
 import { get, lines, Refusal, request } from "./api.js";
 import * as format from "./format.js";
@@ -18,13 +18,14 @@ const DOWNLOAD_MAX = 256 << 20;
 /** @typedef {{found: Message[], low: number, high: number}} Result */
 
 /**
- * Does the payload contain the text, in any case?
+ * Does the payload, the key, the ID or a header contain the text, in any case?
  * @param {Message} message @param {string | undefined} text
  */
-export function contains({ payload, payload_base64 = "" }, text) {
+export function contains({ payload, payload_base64 = "", key, id, headers = [], amqp = {} }, text) {
   if (!text) return true;
   const all = payload ?? new TextDecoder().decode(bytesOf(payload_base64));
-  return all.toLowerCase().includes(text.toLowerCase());
+  return [all, key, id, ...headers.map(({ value }) => value), ...Object.values(amqp)]
+    .some((part) => part?.toLowerCase().includes(text.toLowerCase()));
 }
 
 /** @param {string} base64 */

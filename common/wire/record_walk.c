@@ -1,5 +1,5 @@
-/* walk: see the header. Owns nothing. */
-#include "frontd/gateway/walk.h"
+/* record_walk: see the header. Owns nothing. */
+#include "common/wire/record_walk.h"
 
 struct record_walk record_walk_of_page(const struct read_ok_view *page, struct span batch)
 {
@@ -18,16 +18,6 @@ struct record_walk record_walk_of_delivery(const struct deliver_view *deliver, s
                                 .skips = deliver->skips,
                                 .times = deliver->times,
                                 .redelivered = deliver->redelivered};
-}
-
-struct record_walk record_walk_of(const struct gateway_answer *answer)
-{
-    if (answer->type == BODY(READ_OK)) {
-        struct read_ok_view page = read_ok_view(answer->body);
-        return record_walk_of_page(&page, answer->batch);
-    }
-    struct deliver_view deliver = deliver_view(answer->body);
-    return record_walk_of_delivery(&deliver, answer->batch);
 }
 
 bool record_walk_next(struct record_walk *self)

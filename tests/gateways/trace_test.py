@@ -1,0 +1,203 @@
+"""adminctl trace and GET /v1/trace find a message of any protocol, and say what became of it."""
+
+import json
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+from urllib.parse import urlencode
+
+from amqp_wire import Wire, message
+from gateway_node import PATIENCE, Node, main, run, wait_for
+from kafka_share_client import REJECT, Worker, configure
+from kafka_wire_test import Client
+from nats_test import Raw
+from pika import spec  # type: ignore[import]
+
+TRACE_ID = "4bf92f3577b34da6a3ce929d0e0e4736"
+TRACEPARENT = f"00-{TRACE_ID}-00f067aa0ba902b7-01"
+
+
+def attempt(node: Node, *words: str) -> subprocess.CompletedProcess[str]:
+    command = node.command(*words)
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+
+
+@contextmanager
+def consumer(node: Node, stream: str, group: str, *options: str) -> Iterator[None]:
+    command = node.command("consume", stream, "-g", group, *options)
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
+        try:
+            yield
+        finally:
+            while process.poll() is None:  # the second signal also ends a running command
+                process.terminate()
+                time.sleep(0.05)
+
+
+def trace(node: Node, *words: str) -> list[Any]:
+    done = attempt(node, "trace", *words, "-o", "json")
+    records: list[Any] = json.loads(done.stdout)["records"]
+    assert done.returncode == (0 if records else 3), done.stderr
+    return records
+
+
+def places(node: Node, *words: str) -> list[tuple[str, int, str]]:
+    return [(each["stream"], each["offset"], each["matched"]) for each in trace(node, *words)]
+
+
+def states(record: Any) -> dict[str, str]:
+    return {group["name"]: group["state"] for group in record["groups"]}
+
+
+def test_an_order_is_followed_from_amqp_through_kafka_into_a_dead_letter(node: Node) -> None:
+    node.adminctl("stream", "ensure", "orders")
+    settings = {"share_auto_offset_reset": "earliest", "errors_deadletterqueue_topic_name": "failed"}
+    assert configure(Client(node), "billing", **settings) == 0
+    with Wire(node) as wire:
+        wire.call(spec.Queue.Bind(queue="orders", exchange="amq.topic", routing_key="#"))
+        wire.call(spec.Confirm.Select())
+        headers = {"traceparent": TRACEPARENT, "order": 4711}
+        wire.send(message("eu.paid", "7 pears", "amq.topic", message_id="m-1",
+                          correlation_id="c-1", headers=headers))
+        assert wire.confirms(1) == [True]
+    worker = Worker(Client(node), "billing").join("orders")
+    jobs = worker.take(1)
+    assert states(trace(node, "c-1")[0]) == {"billing": "held"}
+    assert worker.acknowledge(REJECT, *jobs) == []
+    wait_for(lambda: "its copy is at offset 1 of failed" in node.adminctl("trace", "c-1"))
+    for value, part in {"m-1": "message_id", "c-1": "correlation_id", "4711": "header order",
+                        "eu.paid": "key", TRACE_ID: "header traceparent",
+                        TRACEPARENT: "header traceparent"}.items():
+        assert places(node, value) == [("orders", 1, part), ("failed", 1, part)], value
+    original, copy = trace(node, "m-1")
+    assert original["groups"][0]["dead"]["reason"] == "REJECTED"
+    assert (original["trace_id"], original["payload"]) == (TRACE_ID, "7 pears")
+    assert copy["note"].startswith("a dead letter of orders, group billing: REJECTED")
+    assert places(node, "04711") == places(node, "471") == places(node, "c-") == []
+    worker.close()
+
+
+def test_each_state_of_a_group_is_named(node: Node) -> None:
+    node.adminctl("stream", "ensure", "jobs")
+    node.adminctl("pub", "jobs", "first", "--key", "eu.1", "--id", "job-1")
+    node.adminctl("pub", "jobs", "second", "--key", "eu.2", "--id", "job-2")
+    for name, *options in (["done"], ["idle"], ["paused"], ["retries"], ["busy"],
+                           ["late", "--from", "latest"], ["us", "--filter", "us.*"],
+                           ["rejects", "--dlq", "jobs-dead"]):
+        node.adminctl("group", "ensure", "jobs", name, *options)
+    node.adminctl("group", "pause", "jobs", "paused")
+    node.adminctl("consume", "jobs", "-g", "done", "-n", "1")
+    wanted = {"done": "done", "idle": "waiting", "paused": "waiting", "retries": "delayed",
+              "busy": "held", "late": "bypassed", "us": "filtered", "rejects": "dead"}
+    with (consumer(node, "jobs", "retries", "--nack-every", "1", "--nack-delay", "1h"),
+          consumer(node, "jobs", "rejects", "--reject", "--reason", "no \x1b stock"),
+          consumer(node, "jobs", "busy", "--name", "w-7", "--exec", "sleep 600")):
+        wait_for(lambda: states(trace(node, "job-1")[0]) == wanted)
+        wait_for(lambda: "its copy" in node.adminctl("trace", "job-1"))
+        text = node.adminctl("trace", "job-1")
+    for words in " by w-7", "it has failed 1 time\n", "the group is paused", r"no \x1b stock":
+        assert words in text, text
+    assert states(trace(node, "job-2")[0])["done"] == "waiting"
+
+
+def test_waiting_timers_and_dead_letters_of_queues_are_found(node: Node) -> None:
+    node.adminctl("stream", "ensure", "later", "--timers", "true")
+    node.adminctl("pub", "later", "x", "--after", "1h", "--timer", "remind", "--key", "ann")
+    node.adminctl("pub", "later", "x", "--every", "1h", "--timer", "poll", "--key", "ann")
+    once, schedule = trace(node, "ann", "--from", "@-0s")
+    assert (once["timer_of"], once["key"], once["matched"]) == ("later", "remind", "timer")
+    assert once["due_us"] - once["ts_us"] in range(3599_000_000, 3601_000_000)
+    assert schedule["note"] == "a schedule: every 1 h"
+    node.adminctl("timer", "cancel", "later", "remind")
+    assert trace(node, "remind") == [] and len(trace(node, "ann", "--stream", "later")) == 1
+    with Wire(node) as wire:
+        wire.declare("mail:dead letters")
+        arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "mail:dead letters"}
+        wire.declare("mail", **arguments, **{"x-message-ttl": 0})
+        wire.send(message("mail", "hello", correlation_id="mail-9"))
+        wait_for(lambda: wire.ready("mail:dead letters") == 1)
+    (letter,) = trace(node, "mail-9", "--stream", "mail:dead letters")
+    assert letter["shown_stream"] == "mail:dead letters" and states(letter) == {"queue": "waiting"}
+    assert letter["note"] == "a dead letter of the queue mail: expired"
+
+
+def test_records_of_kafka_and_nats_are_found(node: Node) -> None:
+    node.adminctl("stream", "ensure", "clicks", "--partitions", "3")
+    run("kcat", "-b", node.address("kafka"), "-P", "-t", "clicks", "-p", "2", "-z", "lz4",
+        "-H", "Order-Id=o-5", stdin="a" * 500 + "\n")
+    node.adminctl("stream", "ensure", "events", "--subjects", "events.*")
+    client = Raw(node)
+    head = "NATS/1.0\r\nNats-Msg-Id: o-5\r\n\r\n"
+    client.send(f"HPUB events.x {len(head)} {len(head) + 2}\r\n{head}hi\r\n")
+    wait_for(lambda: len(trace(node, "o-5")) == 2)
+    (click,) = trace(node, "o-5", "--header", "order-id")
+    assert (click["shown_stream"], click["partition"], click["size"]) == ("clicks", 2, 500)
+    assert trace(node, "o-5", "--stream", "clicks") == [click]
+    assert "clicks, partition 2, offset 1 (Kafka's 0)" in node.adminctl("trace", "o-5")
+
+
+def test_time_bounds_the_search_and_pages_lose_no_match(node: Node) -> None:
+    node.adminctl("stream", "ensure", "hay")
+    lines = "".join(f"{'needle' if i % 50 == 7 else 'straw'} {i:0400}\n" for i in range(50_000))
+    node.adminctl("pub", "hay", stdin=lines)
+    between = f"@{time.time():.6f}"
+    node.adminctl("pub", "hay", "needle")
+    wanted = [("hay", offset, "payload") for offset in [*range(8, 50_000, 50), 50_001]]
+    assert places(node, "needle") == [] and places(node, "needle", "--payload") == wanted
+    assert places(node, "needle", "--payload", "--to", between) == wanted[:-1]
+    assert places(node, "needle", "--payload", "--from", between) == wanted[-1:]
+    assert places(node, "needle", "--payload", "-n", "3") == wanted[:3]
+    assert node.adminctl("read", "hay", "--grep", "needle", "-f", "%o ").split() == [
+        str(offset) for _, offset, _ in wanted]
+    port = (node.dir / "run/frontd-0.port").read_text().split()[0]
+    query, found, pages = {"value": "needle", "payload": "true", "stream": "hay"}, [], []
+    while not pages or "cursor" in pages[-1]:
+        query |= {"cursor": pages[-1]["cursor"]} if pages else {}
+        url = f"http://127.0.0.1:{port}/v1/trace?{urlencode(query)}"
+        pages.append(json.loads(run("curl", "-sf", "--noproxy", "*", url)))
+        found += pages[-1]["records"]
+    assert len(pages) > 1 and found == trace(node, "needle", "--payload")
+    assert sum(page["searched"] for page in pages) == 50_001
+
+
+def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:
+    for name in "open", "written", "secret":
+        node.adminctl("stream", "ensure", name)
+        node.adminctl("group", "ensure", name, "others")
+        node.adminctl("pub", name, "x", "--key", "k-77")
+    node.adminctl("group", "ensure", "open", "mine", "--dlq", "secret-dead")
+    with consumer(node, "open", "mine", "--reject"):
+        wait_for(lambda: "its copy" in node.adminctl("trace", "k-77"))
+    rules = "sub stream:open", "consume stream:open@mine", "pub stream:written"
+    allowed = [word for rule in rules for word in ("--rule", f"allow {rule}")]
+    user = "--server", node.adminctl("user", "add", "ann", *allowed).strip()
+    done = subprocess.run([node.program, *user, "trace", "k-77", "-o", "json"],
+                          capture_output=True, text=True, check=True)
+    answer = json.loads(done.stdout)
+    assert [states(each) for each in answer["records"]] == [{"mine": "dead", "others": "unknown"}]
+    assert answer["denied"] == 1 and "secret" not in done.stdout + done.stderr
+    for name in "secret", "missing":
+        refused = subprocess.run([node.program, *user, "trace", "k-77", "--stream", name],
+                                 capture_output=True, check=False)
+        assert refused.returncode == 6
+    assert trace(node, "k-77", "--namespace", "other") == []
+
+
+def test_wrong_searches_are_refused(node: Node) -> None:
+    for words, code in {("",): 2, ("x" * 4097,): 2, ("x", "--from", "7"): 2,
+                        ("x", "--to", "first"): 2, ("x", "--stream", "missing"): 3}.items():
+        assert attempt(node, "trace", *words).returncode == code, words
+
+
+def test_a_stream_that_does_not_answer_is_reported(_: Node) -> None:
+    with Node(env={"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "2s"}) as node:
+        node.adminctl("stream", "ensure", "away")
+        with node.hang("logd"):
+            done = attempt(node, "trace", "x")
+    assert done.returncode == 5 and "cannot search all of stream 'away'" in done.stderr, done.stderr
+
+
+if __name__ == "__main__":
+    main(globals(), "--nats-port", "0", "--kafka-port", "0", "--amqp-port", "0")
