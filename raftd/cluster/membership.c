@@ -135,6 +135,14 @@ void membership_set_gateways(struct membership *self, const char *nats, const ch
     membership_announce(self);
 }
 
+void membership_get_gateways(const struct membership *self, struct cluster_node *node)
+{
+    memcpy(node->nats, self->nats, sizeof(node->nats));
+    memcpy(node->kafka, self->kafka, sizeof(node->kafka));
+    memcpy(node->nats_websocket, self->websocket, sizeof(node->nats_websocket));
+    memcpy(node->amqp, self->amqp, sizeof(node->amqp));
+}
+
 /* Would this name make a third machine out of a node that has the same address as a sibling?
  * Streams would then grow to three replicas, for good. */
 static bool feigns_third_machine(const struct cluster_table *table, const struct cluster_node *own,
@@ -183,10 +191,7 @@ void membership_announce(struct membership *self)
     node->incarnation = raftd_incarnation(raftd);
     /* the configuration allows no longer text */
     (void) snprintf(node->zone, sizeof(node->zone), "%s", self->options.zone);
-    memcpy(node->nats, self->nats, sizeof(node->nats));
-    memcpy(node->kafka, self->kafka, sizeof(node->kafka));
-    memcpy(node->nats_websocket, self->websocket, sizeof(node->nats_websocket));
-    memcpy(node->amqp, self->amqp, sizeof(node->amqp));
+    membership_get_gateways(self, node);
     const struct cluster_node *known = cluster_table_find(table, node->node);
     identity_name_machine(self, known);
     uint64_t drained = known != NULL ? known->drained : 0;

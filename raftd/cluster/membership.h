@@ -58,6 +58,8 @@ void membership_set_client(struct membership *self, const char *address);
 /* The same for the gateways' clients. NULL: unchanged; but `websocket` changes with `nats`. */
 void membership_set_gateways(struct membership *self, const char *nats, const char *websocket,
                              const char *kafka, const char *amqp);
+/* Copy the addresses of this node's gateways to `node`. */
+void membership_get_gateways(const struct membership *self, struct cluster_node *node);
 
 /* Any session has begun. Accepts NULL. */
 void membership_share_addresses(struct membership *self);

@@ -63,6 +63,7 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
         hosts_name(alone.name);
         (void) snprintf(alone.machine, sizeof(alone.machine), "%s",
                         membership_machine(raftd_membership(raftd)));
+        membership_get_gateways(raftd_membership(raftd), &alone);
         node = &alone;
     }
     size_t info = pb_begin(out, CLUSTER_OK__NODES);
