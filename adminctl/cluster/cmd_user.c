@@ -20,6 +20,7 @@
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/request.h"
 #include "adminctl/base/verbs.h"
+#include "adminctl/cluster/client_settings.h"
 
 enum { ROLES_MAX = 8 };
 
@@ -70,31 +71,59 @@ static int connect_certified(struct ctl *ctl, struct access_node *ret_node)
     return result;
 }
 
-/* Make the change, then print the connection string with its new token. */
+static const char *given_client;
+static const char *given_ca_file;
+#define CLIENT_SPECS                                                                               \
+    {"for",                                                                                        \
+     0,                                                                                            \
+     OPTION_TEXT,                                                                                  \
+     &given_client,                                                                                \
+     "CLIENT",                                                                                     \
+     "print the settings of a client instead of a connection string: " CLIENT_SETTINGS_KINDS},     \
+    {                                                                                              \
+        "ca-file", 0, OPTION_TEXT, &given_ca_file, "FILE",                                         \
+            "with --for, where to save the cluster's CA certificate (default: " CLIENT_SETTINGS_CA \
+            ")"                                                                                    \
+    }
+
+static int print_string(const struct ctl *ctl, const struct access_node *node, const char *token)
+{
+    bool is_json = ctl->format == OUTPUT_JSON;
+    LOCAL_SECRET(text);
+    buf_printf(&text, "%srailgun://%s@%s/%s%s%s\n", is_json ? "{\"server\": \"" : "", token,
+               node->address, node->ca[0] != '\0' ? "?ca=" : "", node->ca, is_json ? "\"}" : "");
+    int result = output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
+    if (node->closed[0] != '\0') {
+        ctl_note("the string leaves out the nodes that listen only on loopback: %s. To open "
+                 "one to other machines, " ACCESS_OPEN_REMEDY,
+                 node->closed);
+    }
+    return result;
+}
+
+/* Make the change, then print its new token: in a connection string, or in a client's settings. */
 static int add_and_print(struct ctl *ctl, Railgun__Access *request, uint64_t ttl_ms,
                          const char *what)
 {
     struct new_token token;
     struct access_node node;
-    struct buf text = {0};
+    struct client_settings settings;
+    if (given_client == NULL && given_ca_file != NULL) {
+        return ctl_usage("user: --ca-file is only for --for");
+    }
     int result = connect_certified(ctl, &node);
+    if (result == 0 && given_client != NULL) {
+        result = client_settings_prepare(ctl, given_client, given_ca_file, &settings);
+    }
     if (result != 0) {
         return result;
     }
     new_token_make(&token, request, ttl_ms);
     result = access_change(ctl, request, what);
     if (result == 0) {
-        bool is_json = ctl->format == OUTPUT_JSON;
-        buf_printf(&text, "%srailgun://%s@%s/%s%s%s\n", is_json ? "{\"server\": \"" : "",
-                   token.text, node.address, node.ca[0] != '\0' ? "?ca=" : "", node.ca,
-                   is_json ? "\"}" : "");
-        result = output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
-        buf_erase(&text);
-        if (node.closed[0] != '\0') {
-            ctl_note("the string leaves out the nodes that listen only on loopback: %s. To open "
-                     "one to other machines, " ACCESS_OPEN_REMEDY,
-                     node.closed);
-        }
+        result = given_client != NULL
+                     ? client_settings_print(ctl, &settings, request->user, token.text)
+                     : print_string(ctl, &node, token.text);
     }
     request->token = NULL;
     explicit_bzero(&token, sizeof(token));
@@ -264,6 +293,7 @@ static const struct option_spec user_add_specs[] = {
     {"force", 0, OPTION_FLAG, &given_force, NULL, FORCE_HELP},
     {"ttl", 0, OPTION_DURATION, &given_ttl_ms, "TIME",
      "how long its token is valid (default: until it is revoked)"},
+    CLIENT_SPECS,
 };
 
 static int user_add(struct ctl *ctl)
@@ -357,12 +387,16 @@ static int token_add(struct ctl *ctl, const char *name, uint64_t ttl_ms)
 static const struct option_spec user_token_specs[] = {
     {"ttl", 0, OPTION_DURATION, &given_ttl_ms, "TIME",
      "how long a new one is valid (default: until it is revoked)"},
+    CLIENT_SPECS,
 };
 
 static int user_token(struct ctl *ctl)
 {
     if (verbs_means(ctl->arguments[0], "add") && ctl->argument_count == 2) {
         return token_add(ctl, ctl->arguments[1], given_ttl_ms);
+    }
+    if (given_client != NULL || given_ca_file != NULL) {
+        return ctl_usage("user token: --for and --ca-file are only for `add NAME`");
     }
     if (verbs_means(ctl->arguments[0], "ls") && ctl->argument_count <= 2) {
         return access_list(ctl, ctl->argument_count == 2 ? ctl->arguments[1] : NULL, put_tokens);
@@ -375,11 +409,14 @@ static int user_token(struct ctl *ctl)
 
 const struct command user_commands[] = {
     {.usage = "adminctl user VERB ...", .summary = "add, list and delete users and their tokens"},
-    {.usage = "adminctl user add NAME [--role ROLE[,ROLE]] [--rule RULE]... [--ttl TIME]",
+    {.usage =
+         "adminctl user add NAME [--role ROLE[,ROLE]] [--rule RULE]... [--ttl TIME] [--for CLIENT]",
      .summary = "add a user, and print its connection string",
      .help = "Add a user, and print the connection string with its token. It is shown only now: "
              "keep it secret. Programs take it as their server; people pass it to `adminctl "
-             "login`.\nwrite: publish and send requests. read: read and subscribe. consume: read, "
+             "login`. With --for, print the settings of a Kafka, NATS or AMQP client instead, and "
+             "save the CA certificate that they name.\nwrite: publish and send requests. read: "
+             "read and subscribe. consume: read, "
              "also as a member of a group. admin: create, change and delete streams, groups and "
              "exchanges. operator: all of these, and the nodes. root: also the users.",
      OPTIONS(user_add_specs),
@@ -400,7 +437,8 @@ const struct command user_commands[] = {
      .help = "Delete a user with its tokens. Its connections end at once, on all nodes.",
      .confirm = "repeat the name to confirm",
      .run = user_delete},
-    {.usage = "adminctl user token add NAME [--ttl TIME] | ls [NAME] | revoke NAME ID",
+    {.usage =
+         "adminctl user token add NAME [--ttl TIME] [--for CLIENT] | ls [NAME] | revoke NAME ID",
      .summary = "make, list and revoke the tokens of a user",
      .help = "A user can have several tokens, so that a new one works before the old one is "
              "revoked. `add` prints a connection string with a new one, only once. `ls` lists them "
