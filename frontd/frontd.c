@@ -76,6 +76,7 @@
 #include "frontd/kafka/core/kafka.h"
 #include "frontd/kafka/core/libraries.h"
 #include "frontd/kafka/admin/kafka_admin.h"
+#include "frontd/login/bearer.h"
 #include "frontd/login/discovery.h"
 #include "frontd/login/issuer.h"
 #include "frontd/nats/core/nats.h"
@@ -368,6 +369,7 @@ static void frontd_build(struct frontd *self)
                                      .hello_timeout_ms = settings->hello_timeout_ms,
                                      .heartbeat_ms = settings->heartbeat_ms,
                                      .frame_grace_ms = settings->frame_grace_ms,
+                                     .hello_bytes_max = bearer_hello_bytes_max(settings),
                                      .frame_bytes_max = (uint32_t) settings->frame_bytes_max,
                                      .outbound_bytes_max = settings->outbound_bytes_max,
                                      .inbound_total_bytes_max = settings->inbound_total_bytes_max,
@@ -430,8 +432,7 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
         log_error("cannot begin to fetch the issuer's keys", "error=%s", err_name(result));
         return result;
     }
-    bool is_gateway = self->settings->nats.is_enabled || self->settings->kafka.is_enabled ||
-                      self->settings->amqp.is_enabled;
+    bool is_gateway = settings_is_gateway(self->settings);
     result = is_gateway ? ports_open(self, gateway_modules)
                         : listener_open(self, session_open, &self->listener);
     if (result != 0) {
@@ -576,18 +577,17 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
                           freshness_is_stuck(self->freshness) || auth_is_unconfirmed(self));
     const char *problem = certificates_problem(self->certificates);
-    bool has_kafka = self->kafka_room != NULL;
-    if (problem[0] == '\0' &&
-        (has_kafka || self->nats != NULL || self->settings->amqp.is_enabled) &&
+    if (problem[0] == '\0' && settings_is_gateway(self->settings) &&
         or_empty(self->settings->tls_client_ca)[0] == '\0' &&
         passwords_kind_is_bound(self->passwords, BINDING_CERT)) {
         problem = "client certificates are bound, but ignored: set tls.client_ca, and restart";
     }
     daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__CERTIFICATE, problem);
     problem = issuer_problem(self->issuer);
-    if (has_kafka && self->issuer == NULL &&
-        passwords_kind_is_bound(self->passwords, BINDING_OIDC)) {
+    if (self->issuer == NULL && passwords_kind_is_bound(self->passwords, BINDING_OIDC)) {
         problem = "subjects are bound, but oidc.issuer is not set";
+    } else if (self->issuer == NULL && passwords_kind_is_bound(self->passwords, BINDING_CLAIM)) {
+        problem = "claims are bound, but oidc.issuer is not set";
     }
     daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__ISSUER, problem);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__LOGINS,

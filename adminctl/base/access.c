@@ -47,6 +47,11 @@ int access_show_who(struct ctl *ctl)
     }
     access_put_roles(out, user);
     output_text(out, "namespace", span_or_empty(user->namespace_));
+    if (answer->person != NULL) {
+        output_text(out, "person", span_of(answer->person));
+        report_text(out, "identity", answer->identity);
+        report_time(out, "expires", answer->expires_us);
+    }
     context_put(out, ctl);
     return report_end(&out);
 }

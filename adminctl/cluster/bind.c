@@ -228,11 +228,13 @@ const struct command user_bind_commands[] = {
     {.usage =
          "adminctl user bind USER KIND:NAME [--secret-file FILE [--hashed]] [--account-file FILE]",
      .summary = "let an outside identity log in as a user",
-     .help = "Let Kafka, NATS and AMQP clients with this identity log in as the user.\n"
+     .help = "Let clients with this identity log in as the user.\n"
              "password:NAME: a login name; binding it again changes the password.\n"
              "cert:NAME: the subject of a client certificate (CN=shop,O=Corp), or one of its "
              "alternative names (dns:, uri:, email:).\n"
              "oidc:SUBJECT: the subject of tokens from oidc.issuer.\n"
+             "claim:NAME=VALUE: all tokens from oidc.issuer whose claim has this value, such as "
+             "claim:groups=ops or claim:realm_access.roles=ops.\n"
              "nkey:KEY: the public key of a NATS user, or the key that signs an account's .creds "
              "files. With --account-file, the account's scopes, default permissions and "
              "revocations apply.",

@@ -44,6 +44,10 @@ const struct command auth_commands[] = {
      .help = "Show which user you are and your roles. Programs on the machine of the node need no "
              "user.",
      .run = access_show_who},
+    {.usage = "adminctl whoami",
+     .summary = "show which user you are, and your roles",
+     .help = "The same as `adminctl auth whoami`.",
+     .run = access_show_who},
     {.usage = "adminctl auth can-i VERB TARGET [--user NAME]",
      .summary = "say whether something is allowed, and by which rule",
      .help = "Say whether this is allowed, and which role or rule decides. VERB is pub, sub, "

@@ -7,7 +7,7 @@
 
 #include "common/base/span.h"
 
-enum { URL_SIZE_MAX = 4096 };
+enum { URL_SIZE_MAX = 16 << 10 }; /* an issuer's token may list many groups */
 
 /* Parts of the text; empty: missing. */
 struct url {

@@ -11,8 +11,9 @@ enum binding_kind binding_kind_of(struct span binding, struct span *ret_name)
     static const char *const starts[] = {[BINDING_PASSWORD] = "password:",
                                          [BINDING_CERT] = "cert:",
                                          [BINDING_OIDC] = "oidc:",
-                                         [BINDING_NKEY] = "nkey:"};
-    for (enum binding_kind kind = BINDING_PASSWORD; kind <= BINDING_NKEY; kind++) {
+                                         [BINDING_NKEY] = "nkey:",
+                                         [BINDING_CLAIM] = "claim:"};
+    for (enum binding_kind kind = BINDING_PASSWORD; kind <= BINDING_CLAIM; kind++) {
         if (span_begins_with(binding, span_of(starts[kind]))) {
             if (ret_name != NULL) {
                 *ret_name = span_after(binding, strlen(starts[kind]));
@@ -41,7 +42,12 @@ const char *binding_normalize(struct span binding, struct buf *out)
     size_t start = out->size;
     enum binding_kind kind = binding_kind_of(binding, &name);
     if (name.size == 0) {
-        return "an identity is password:NAME, cert:NAME, oidc:SUBJECT or nkey:KEY";
+        return "an identity is password:NAME, cert:NAME, oidc:SUBJECT, claim:NAME=VALUE or "
+               "nkey:KEY";
+    }
+    size_t equals_at = span_find(name, '=');
+    if (kind == BINDING_CLAIM && (equals_at == 0 || equals_at + 1 >= name.size)) {
+        return "claim: give the name of a claim and one value, such as claim:groups=ops";
     }
     if (token_id(name, &id) == 0) {
         return "a token cannot be the name of an identity";

@@ -7,9 +7,17 @@
 
 enum { BINDING_NAME_MAX = 1024 }; /* bytes, with the kind */
 enum { BINDING_ACCOUNT_MAX = 256 << 10 };
-#define BINDING_OF_LEVEL_7 "a key with its account's JWT"
+#define BINDING_OF_LEVEL_7       "a key with its account's JWT"
+#define BINDING_CLAIM_OF_LEVEL_7 "a binding of a claim"
 
-enum binding_kind { BINDING_NONE, BINDING_PASSWORD, BINDING_CERT, BINDING_OIDC, BINDING_NKEY };
+enum binding_kind {
+    BINDING_NONE,
+    BINDING_PASSWORD,
+    BINDING_CERT,
+    BINDING_OIDC,
+    BINDING_NKEY,
+    BINDING_CLAIM
+};
 
 /* *ret_name is what follows the colon; the pointer may be NULL. */
 enum binding_kind binding_kind_of(struct span binding, struct span *ret_name);

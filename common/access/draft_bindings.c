@@ -84,6 +84,10 @@ static int binding_fill(struct draft *self, const Railgun__UserBinding *given,
 {
     enum binding_kind kind = binding_kind_of(span_of(binding->name), NULL);
     size_t issuer_size = strlen(or_empty(given->issuer));
+    bool has_issuer = kind == BINDING_OIDC || kind == BINDING_CLAIM;
+    if (kind == BINDING_CLAIM && self->level < CLUSTER_LEVEL_SEVEN) {
+        return draft_refuse(self, ERR_UNSUPPORTED, BINDING_CLAIM_OF_LEVEL_7);
+    }
     if (given->barred && nkey_kind_of(binding) != 'U') {
         return draft_refuse(self, ERR_BAD_REQUEST, "only the key of a NATS user can be barred");
     }
@@ -102,11 +106,11 @@ static int binding_fill(struct draft *self, const Railgun__UserBinding *given,
     if (given->n_scram != 0 || given->bcrypt != NULL || given->has_salted) {
         return draft_refuse(self, ERR_BAD_REQUEST, "only password:NAME has a secret");
     }
-    if (kind == BINDING_OIDC && (issuer_size == 0 || issuer_size > ISSUER_SIZE_MAX)) {
+    if (has_issuer && (issuer_size == 0 || issuer_size > ISSUER_SIZE_MAX)) {
         return draft_refuse(self, ERR_BAD_REQUEST,
                             "oidc: first set oidc.issuer and oidc.audience in frontd.conf");
     }
-    binding->issuer = kind == BINDING_OIDC ? given->issuer : NULL;
+    binding->issuer = has_issuer ? given->issuer : NULL;
     binding->has_barred = binding->barred = given->barred;
     return 0;
 }

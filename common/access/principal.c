@@ -92,8 +92,9 @@ const char *principal_find_user(const struct users *users, const Railgun__Access
 bool principal_is_taken(const struct users *users, const Railgun__User *user, struct span binding)
 {
     struct span name = span_of("");
-    const Railgun__User *holder =
-        binding_kind_of(binding, &name) != BINDING_NKEY ? principal_holder(users, name) : NULL;
+    enum binding_kind kind = binding_kind_of(binding, &name);
+    bool is_principal = kind != BINDING_NKEY && kind != BINDING_CLAIM;
+    const Railgun__User *holder = is_principal ? principal_holder(users, name) : NULL;
     return holder != NULL && strcmp(holder->name, user->name) != 0 &&
            strcmp(holder->namespace_, user->namespace_) == 0;
 }

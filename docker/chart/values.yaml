@@ -46,10 +46,16 @@ clientCaSecret: ""
 # A Secret whose key "token" has at least 16 random characters. Prometheus needs this token for the
 # metrics of each stream and group. See docs/operate/monitor.md.
 metricsSecret: ""
-# With `kafka`: clients may log in with the tokens of this OpenID Connect issuer.
+# Clients and people may log in with the tokens of this OpenID Connect issuer.
 oidc:
   issuer: ""
   audience: ""
+  # The issuer's public client for the dashboard; "": the dashboard offers no such login.
+  clientId: ""
+  # What the dashboard asks the issuer for; "": "openid profile email".
+  scope: ""
+  # Further parameters of that request, such as "resource=https://streams.example".
+  parameters: ""
   # A Secret whose ca.crt has the authority of the issuer's certificate; "": the public ones.
   caSecret: ""
 # Each change gets into the object store within this time; "": 5m. See docs/operate/object-store.md.

@@ -91,7 +91,7 @@ struct frontd {
     struct passwords *passwords;
     void (*rights_changed)(struct session *session); /* see rgp/rights_changed.h */
     struct inboxes *inboxes;
-    struct issuer *issuer; /* NULL without oidc.issuer or the Kafka gateway */
+    struct issuer *issuer; /* NULL without oidc.issuer */
     struct away *away;
     struct removal *removal;
     struct shares *shares;

@@ -132,12 +132,20 @@ static const struct conf_key keys[] = {
      "File with the authorities that sign the certificates of clients. Empty: clients are not "
      "asked for a certificate."},
     {"oidc.issuer", CONF_STRING, AT(oidc.issuer), "", 0, 1024, false,
-     "URL of the OpenID Connect issuer whose tokens Kafka clients may use, exactly as in their "
-     "claim iss. Empty: OAUTHBEARER is not offered."},
+     "URL of the OpenID Connect issuer whose tokens may log in, exactly as in their claim iss. "
+     "Empty: there is no issuer."},
     {"oidc.audience", CONF_STRING, AT(oidc.audience), "", 0, 2048, false,
      "A token must have one of these names, separated by commas, in its claim aud."},
     {"oidc.subject_claim", CONF_STRING, AT(oidc.subject_claim), "sub", 1, 256, false,
      "The claim that has the SUBJECT of a binding oidc:SUBJECT."},
+    {"oidc.client_id", CONF_STRING, AT(oidc.client_id), "", 0, 1024, false,
+     "ID of the issuer's public client for the dashboard. Empty: the dashboard offers no login "
+     "with the issuer."},
+    {"oidc.scope", CONF_STRING, AT(oidc.scope), "openid profile email", 0, 1024, false,
+     "The scopes that the dashboard asks for, separated by spaces. It always asks for openid."},
+    {"oidc.parameters", CONF_STRING, AT(oidc.parameters), "", 0, 1024, false,
+     "Further parameters of the dashboard's authorization request, as in a URL: "
+     "resource=https://streams.example. Everybody can read them."},
     {"oidc.keys", CONF_STRING, AT(oidc.keys), "", 0, 4096, false,
      "URL or absolute path of the issuer's key set (JWKS). Empty: its discovery document says "
      "where that is."},

@@ -21,11 +21,14 @@ struct side_port_settings {
     char *port; /* a number, or "auto" */
 };
 
-/* The issuer of the tokens with which Kafka clients log in. */
+/* The issuer of the tokens with which clients and people log in. */
 struct oidc_settings {
     char *issuer; /* "": none */
     char *audience;
     char *subject_claim;
+    char *client_id; /* of the dashboard; "": it offers no login with the issuer */
+    char *scope;
+    char *parameters;
     char *keys; /* a URL or a file; "": the issuer says where they are */
     char *ca_file;
     char *proxy;
@@ -126,5 +129,11 @@ extern const struct conf_table settings_table;
 /* The role of clients without a token, or "none"; and which clients get that role. */
 const char *settings_local_role(const struct settings *self);
 enum accounts_scope settings_local_scope(const struct settings *self);
+
+/* Does this frontd serve the protocols of other products, instead of the client port? */
+static inline bool settings_is_gateway(const struct settings *self)
+{
+    return self->nats.is_enabled || self->kafka.is_enabled || self->amqp.is_enabled;
+}
 
 #endif

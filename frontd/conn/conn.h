@@ -81,6 +81,7 @@ struct conn_options {
     uint64_t heartbeat_ms;
     /* after this time, an incomplete frame must arrive at 1 KiB/s or more */
     uint64_t frame_grace_ms;
+    uint32_t hello_bytes_max;         /* largest Hello; 0: FRAME_SIZE_MAX_PRE_AUTH */
     uint32_t frame_bytes_max;         /* largest frame after Hello */
     uint64_t outbound_bytes_max;      /* per connection */
     uint64_t inbound_total_bytes_max; /* limit for all connections; frames beyond it are refused */

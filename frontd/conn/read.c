@@ -37,8 +37,11 @@ static size_t conn_read_bytes(const struct conn *self)
 
 static uint32_t conn_frame_max(const struct conn *self)
 {
-    return self->sm.state == CONN_CONNECTED ? (uint32_t) FRAME_SIZE_MAX_PRE_AUTH
-                                            : self->set->options.frame_bytes_max;
+    if (self->sm.state != CONN_CONNECTED) {
+        return self->set->options.frame_bytes_max;
+    }
+    uint32_t size = self->set->options.hello_bytes_max;
+    return size != 0 ? size : (uint32_t) FRAME_SIZE_MAX_PRE_AUTH;
 }
 
 /* Would so much more input exceed the limit? A connection that cannot wait for memory must not be

@@ -76,11 +76,12 @@ int discovery_check(const struct oidc_settings *settings, struct buf *problem)
     bool has_issuer = settings->issuer[0] != '\0';
     bool has_keys = settings->keys[0] != '\0'; /* then the issuer is only a name */
     bool has_audience = settings->audience[strspn(settings->audience, ", ")] != '\0';
-    if (!has_issuer && !has_keys && !has_audience) {
+    bool has_client = settings->client_id[0] != '\0'; /* then browsers go to the issuer */
+    if (!has_issuer && !has_keys && !has_audience && !has_client) {
         return 0;
     }
-    if (!has_issuer ||
-        (!has_keys && (!is_safe(settings->issuer) || strpbrk(settings->issuer, "?#") != NULL))) {
+    bool is_url = is_safe(settings->issuer) && strpbrk(settings->issuer, "?#") == NULL;
+    if (!has_issuer || (!is_url && (!has_keys || has_client))) {
         buf_append_text(problem, "oidc.issuer: must be like https://login.example/path, without a "
                                  "user or a query; http:// is only for loopback addresses");
     } else if (has_keys && discovery_file(settings) == NULL && !is_safe(settings->keys)) {

@@ -198,7 +198,7 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     const struct issuer *self = ud;
     uint64_t expiry_s = (self->fetched_us / 1000 + self->settings->keep_ms) / 1000;
     metrics_put(out, "railgun_oidc_keys", jwt_keys_count(issuer_keys(self)),
-                "Usable keys of oidc.issuer. Without one, nobody can log in with OAUTHBEARER.");
+                "Usable keys of oidc.issuer. Without one, none of its tokens can log in.");
     metrics_put(out, "railgun_oidc_keys_expiry_seconds", self->keys != NULL ? expiry_s : 0,
                 "Until when the keys of oidc.issuer serve if it stays away, since 1970.");
     metrics_put(out, "railgun_oidc_fetches_total", self->ended,
@@ -232,7 +232,7 @@ static void issuer_end(void *ud)
 
 int issuer_start(struct frontd *frontd)
 {
-    if (!frontd->settings->kafka.is_enabled || frontd->settings->oidc.issuer[0] == '\0') {
+    if (frontd->settings->oidc.issuer[0] == '\0') {
         return 0;
     }
     struct issuer *self = OWNER_NEW(frontd->owner, struct issuer);

@@ -311,3 +311,9 @@ int jwt_check(const struct jwt_question *question, struct jwt_answer *answer)
     }
     return result;
 }
+
+json_t *jwt_claims(struct span token)
+{
+    (void) str_take(&token, '.'); /* the header */
+    return take_part(&token);
+}

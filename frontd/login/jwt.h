@@ -3,6 +3,8 @@
 #ifndef FRONTD_LOGIN_JWT_H
 #define FRONTD_LOGIN_JWT_H
 
+#include <jansson.h>
+
 #include "common/base/buf.h"
 
 #include "frontd/base/settings.h"
@@ -34,5 +36,8 @@ struct jwt_answer {
  * in the set; ERR_DIFFERS: the key of that name has not signed it;
  * ERR_AUTH_EXPIRED: it was valid a moment ago; or ERR_AUTH_FAILED. */
 int jwt_check(const struct jwt_question *question, struct jwt_answer *answer);
+
+/* Return the claims of a token that jwt_check has accepted. The caller releases them. */
+json_t *jwt_claims(struct span token);
 
 #endif

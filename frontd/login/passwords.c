@@ -12,6 +12,7 @@
 #include "common/base/rand.h"
 #include "common/wire/message.h"
 
+#include "frontd/login/bearer.h"
 #include "frontd/login/slow_checks.h"
 #include "frontd/session/auth.h"
 
@@ -371,23 +372,27 @@ static struct attempt *attempt_offer(struct session *session)
     return self;
 }
 
+static bool is_token(const struct frontd *frontd, struct span password)
+{
+    struct span id;
+    return token_id(password, &id) == 0 || bearer_is_token(frontd, password);
+}
+
 bool passwords_are_no_login(const struct session *session, struct span name, struct span password)
 {
     const struct frontd *frontd = session->frontd;
     bool logins_are_off = frontd->settings->insecure_listen && !auth_needs_token(session);
     bool is_guest = span_is(name, "guest") && span_is(password, "guest");
-    struct span id;
     LOCAL_BUF(binding);
     buf_append_text(&binding, KIND);
     buf_append(&binding, name);
-    return (is_guest || (logins_are_off && token_id(password, &id) != 0)) &&
+    return (is_guest || (logins_are_off && !is_token(frontd, password))) &&
            users_find_binding(catalog_users(frontd->catalog), buf_span(&binding), NULL) == NULL;
 }
 
 bool passwords_offer(struct session *session, struct span name, struct span password)
 {
-    struct span id;
-    if (name.size == 0 || !password_is_valid(password) || token_id(password, &id) == 0) {
+    if (name.size == 0 || !password_is_valid(password) || is_token(session->frontd, password)) {
         return false;
     }
     struct attempt *self = attempt_offer(session);

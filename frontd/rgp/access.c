@@ -25,6 +25,7 @@
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/conn/listener.h"
 #include "frontd/login/creds.h"
+#include "frontd/login/passwords.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/session/audit.h"
@@ -92,7 +93,10 @@ static int tell_who(struct session *self, const struct frame_view *view)
     pb_append_bytes(&body, ACCESS_OK__ADDRESS, span_of(listener_address(frontd->listener)));
     peers_describe(frontd->peers, &body);
     VIEW_WRITE(&body, access_ok, .ca = span_of_field(pin),
-               .refusal = span_of_field(removal_reason(frontd->removal)));
+               .refusal = span_of_field(removal_reason(frontd->removal)),
+               .identity = span_of_field(self->who.binding),
+               .person = span_of_field(self->who.person), .expires_us = self->who.expires_us,
+               .node = frontd->node);
     if (user != NULL) {
         Railgun__User own = *user;
         own.n_bindings = 0; /* only root learns who else logs in as this user */
@@ -302,7 +306,7 @@ static void describe_change(const Railgun__Access *change, struct buf *out)
     }
 }
 
-/* Encode the request for raftd. A binding gets this node's issuer, which only `oidc:` keeps. */
+/* Encode the request for raftd. A binding gets this node's issuer, if its kind keeps one. */
 static void put_change(const struct frontd *frontd, const Railgun__Access *change, struct buf *out)
 {
     Railgun__Access whole = *change;
@@ -315,12 +319,16 @@ static void put_change(const struct frontd *frontd, const Railgun__Access *chang
     scan_pack(out, &whole.base);
 }
 
-/* Does it bar an identity, remove a verifier, or replace a binding that exists? */
-static bool may_end_logins(const struct users *users, const Railgun__UserBinding *binding)
+/* Does it bar an identity, remove a verifier, replace a binding that exists, or bind a subject that
+ * may have logged in by a claim? */
+static bool may_end_logins(const struct frontd *frontd, const Railgun__UserBinding *binding)
 {
+    const struct users *users = catalog_users(frontd->catalog);
     const Railgun__UserBinding *old = NULL;
     LOCAL_BUF(name);
-    bool ends = binding->barred;
+    bool is_subject = binding_kind_of(span_or_empty(binding->name), NULL) == BINDING_OIDC;
+    bool ends = binding->barred ||
+                (is_subject && passwords_kind_is_bound(frontd->passwords, BINDING_CLAIM));
     for (size_t i = 0; i < binding->n_scram; i++) {
         ends = ends || binding->scram[i]->stored_key.len == 0;
     }
@@ -329,11 +337,11 @@ static bool may_end_logins(const struct users *users, const Railgun__UserBinding
 }
 
 /* If this is true of a change, it is true again when the change is repeated. */
-static bool may_take_rights(const struct users *users, const Railgun__Access *change)
+static bool may_take_rights(const struct frontd *frontd, const Railgun__Access *change)
 {
     Railgun__Access__Op op = change->op;
     if (op == RAILGUN__ACCESS__OP__BIND || op == RAILGUN__ACCESS__OP__SET_SCRAM) {
-        return change->binding != NULL && may_end_logins(users, change->binding);
+        return change->binding != NULL && may_end_logins(frontd, change->binding);
     }
     for (size_t i = 0; i < change->n_acls; i++) {
         if (op == RAILGUN__ACCESS__OP__ADD_ACLS && change->acls[i]->permission == ACL_DENY) {
@@ -353,9 +361,8 @@ static int access_change(struct session *self, const struct frame_view *view,
     if (!to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    request_done_fn *done = may_take_rights(catalog_users(self->frontd->catalog), change)
-                                ? effect_answer_revocation
-                                : effect_answer;
+    request_done_fn *done =
+        may_take_rights(self->frontd, change) ? effect_answer_revocation : effect_answer;
     int result = session_query(self, view, done, &request);
     if (result != 0) {
         return result;

@@ -16,6 +16,7 @@
 
 #include "frontd/base/answer.h"
 #include "frontd/catalog/peers.h"
+#include "frontd/login/bearer.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
 #include "frontd/session/proof.h"
@@ -71,6 +72,7 @@ static int hello_login(struct session *self, const Railgun__Hello *hello, const 
     if (hello->mirror != NULL && uuid_is_nil(&self->frontd->cluster)) {
         return ERR_NO_QUORUM; /* a copier needs the number of its node */
     }
+    bearer_offer(self, hello->auth);
     int result = auth_greet(self, hello, ret_detail);
     if (result == 0 && (*ret_detail = away_refusal(self->frontd->away, self)) != NULL) {
         result = ERR_GOING_AWAY;
@@ -147,6 +149,7 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     if (result == ERR_AGAIN) {
         return result;
     }
+    bearer_withdraw(self);
     if (result != 0) {
         bool gateway_closes = self->proof != NULL && self->proof->gateway_closes;
         result = frame_refuse(self, view, result, detail);
@@ -172,9 +175,14 @@ int handle_auth(struct session *self, const struct frame_view *view, const Railg
 {
     const Railgun__Auth *credential = frame->auth;
     LOCAL_BUF(body);
+    bearer_offer(self, credential);
     int result = auth_renew(self, credential);
+    if (result == ERR_AGAIN) {
+        return result;
+    }
+    bearer_withdraw(self);
     if (result != 0) {
-        return result == ERR_AGAIN ? result : frame_refuse(self, view, result, NULL);
+        return frame_refuse(self, view, result, NULL);
     }
     pb_append_varint(&body, AUTH_OK__EXPIRES_US, self->who.expires_us);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_AUTH_OK, buf_span(&body));

@@ -116,13 +116,17 @@ static void put_text(struct buf *out, const char *key, struct span text, size_t 
     buf_printf(out, " %s=\"%s\"", key, str_escape(text, escaped, capacity));
 }
 
-static void put_identity(struct buf *out, struct span binding, struct span holder)
+static void put_identity(struct buf *out, struct span binding, struct span holder,
+                         struct span person)
 {
     if (binding.size != 0) {
         put_text(out, "identity", binding, IDENTITY_TEXT_SIZE);
     }
     if (holder.size != 0) {
         put_text(out, "holder", holder, NAME_TEXT_SIZE);
+    }
+    if (person.size != 0) {
+        put_text(out, "person", person, NAME_TEXT_SIZE);
     }
 }
 
@@ -135,7 +139,8 @@ static void put_line(struct buf *out, const struct session *session, const struc
         buf_printf(out, " namespace=%.*s", (int) session->namespace_.size,
                    (const char *) session->namespace_.data);
     }
-    put_identity(out, span_of_field(session->who.binding), span_of_field(session->who.holder));
+    put_identity(out, span_of_field(session->who.binding), span_of_field(session->who.holder),
+                 span_of_field(session->who.person));
     if (about != NULL) {
         buf_printf(out, " verb=%s", rules_verb_name(about->verb));
         put_text(out, rules_kind_name(about->kind), about->name, NAME_TEXT_SIZE);
@@ -169,9 +174,11 @@ void audit_login_refusal(const struct session *session, struct proved *proved)
     if (has_room_for_refusal(session)) {
         put_line(&text, session, NULL, buf_text(&proved->why));
         if (session->who.binding == NULL) {
-            put_identity(&text, buf_span(&proved->binding), buf_span(&proved->holder));
+            put_identity(&text, buf_span(&proved->binding), buf_span(&proved->holder),
+                         buf_span(&proved->person));
         } else if (proved->binding.size != 0) {
-            put_text(&text, "offered", buf_span(&proved->binding), IDENTITY_TEXT_SIZE);
+            const struct buf *name = proved->holder.size != 0 ? &proved->holder : &proved->binding;
+            put_text(&text, "offered", buf_span(name), IDENTITY_TEXT_SIZE);
         }
         log_info("login refused", "%s", buf_text(&text));
     }

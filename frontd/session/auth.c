@@ -2,6 +2,7 @@
  * credential expires. */
 #include "frontd/session/auth.h"
 
+#include "common/access/binding.h"
 #include "common/access/guest_rules.h"
 #include "common/access/password.h"
 #include "common/access/principal.h"
@@ -111,6 +112,7 @@ static void credential_release(struct credential *self)
 {
     buf_release(&self->proved.binding);
     buf_release(&self->proved.holder);
+    buf_release(&self->proved.person);
     buf_release(&self->proved.verifier);
     buf_release(&self->proved.token_id);
     buf_release(&self->proved.why);
@@ -154,7 +156,14 @@ static bool is_barred(const struct users *users, struct span name)
     return name.size != 0 && users_find_binding(users, name, &binding) != NULL && binding->barred;
 }
 
-/* Kafka's ACLs name the subject of a certificate, even if it is bound by another name. */
+/* Has the subject behind a bound claim got a binding of its own, which goes first? */
+static bool is_superseded(const struct users *users, struct span holder)
+{
+    return binding_kind_of(holder, NULL) == BINDING_OIDC &&
+           users_find_binding(users, holder, NULL) != NULL;
+}
+
+/* Kafka's ACLs name the subject of a certificate or token, even if another name is bound. */
 static bool escapes_acls(const struct users *users, const Railgun__User *user, struct span holder)
 {
     return holder.size != 0 && principal_is_taken(users, user, holder);
@@ -180,7 +189,10 @@ static int check_proof(struct session *session, const struct users *users, struc
         return refuse(self, "it is barred");
     }
     if (escapes_acls(users, self->user, buf_span(&proved->holder))) {
-        return refuse(self, "another user has the Kafka ACLs of the certificate's subject");
+        bool is_claim = binding_kind_of(buf_span(&proved->binding), NULL) == BINDING_CLAIM;
+        return refuse(self, is_claim
+                                ? "another user has the Kafka ACLs of the token's subject"
+                                : "another user has the Kafka ACLs of the certificate's subject");
     }
     return is_over(proved->expires_us) ? refuse(self, "it has expired") : 0;
 }
@@ -197,6 +209,7 @@ static void forget_credential(struct identity *who)
     MEM_FREE(who->user);
     MEM_FREE(who->binding);
     MEM_FREE(who->holder);
+    MEM_FREE(who->person);
     MEM_FREE(who->issuer);
     buf_release(&who->verifier);
     rules_destroy(&who->narrowing);
@@ -234,6 +247,7 @@ static void identity_take(struct session *session, struct credential *credential
         who->expires_us = proved->expires_us;
         who->binding = mem_strdup(credential->binding->name);
         who->holder = text_or_null(buf_span(&proved->holder));
+        who->person = text_or_null(buf_span(&proved->person));
         who->issuer = text_or_null(issuer_of(credential->binding, (char[STAMP_SIZE]){0}));
         buf_set(&who->verifier, buf_span(&proved->verifier));
         who->narrowing = proved->narrowing;
@@ -256,6 +270,7 @@ static const Railgun__User *identity_user(const struct identity *who, const stru
     bool holds =
         user != NULL && !binding->barred && !is_barred(users, span_of_field(who->holder)) &&
         !escapes_acls(users, user, span_of_field(who->holder)) &&
+        !is_superseded(users, span_of_field(who->holder)) &&
         span_equal(issuer_of(binding, (char[STAMP_SIZE]){0}), span_of_field(who->issuer)) &&
         (who->verifier.size == 0 || password_has_verifier(binding, buf_span(&who->verifier)));
     return holds ? user : NULL;
@@ -287,8 +302,7 @@ bool auth_is_unconfirmed(const struct frontd *frontd)
     return catch_up_start(frontd->catch_up) == CATCH_UP_UNCONFIRMED;
 }
 
-/* Is the connection safe from eavesdropping? */
-static bool session_is_private(const struct session *session)
+bool auth_is_private(const struct session *session)
 {
     return session->is_owner || conn_is_encrypted(session->conn) ||
            limits_address_is_loopback(&session->address) ||
@@ -309,7 +323,7 @@ static int check_credential(struct session *session, const Railgun__Auth *auth,
 {
     const struct frontd *frontd = session->frontd;
     const struct users *users = catalog_users(frontd->catalog);
-    if (!session_is_private(session)) { /* others may have read it */
+    if (!auth_is_private(session)) { /* others may have read it */
         return refuse(credential, session->proof != NULL ? "a login that came unencrypted"
                                                          : "a token that came unencrypted");
     }
@@ -440,6 +454,8 @@ int auth_greet(struct session *session, const Railgun__Hello *hello, const char 
         audit_login_refusal(session, &credential.proved);
     } else if (result == ERR_GOING_AWAY) {
         *ret_detail = explain_doubt(session->frontd);
+    } else if (result == ERR_OVERLOADED && hello->auth != NULL) {
+        *ret_detail = "the token has just expired, or this node cannot fetch the issuer's keys";
     }
     credential_release(&credential);
     return result;
@@ -474,11 +490,13 @@ int auth_choose_namespace(struct session *session, const char *namespace_)
     return error;
 }
 
+/* Many people share the binding of a claim, so the holder tells them apart. */
 static bool is_same_client(const struct identity *who, const struct credential *credential)
 {
+    const char *binding = credential->binding != NULL ? credential->binding->name : "";
     return strcmp(credential->user->name, who->user) == 0 &&
-           span_is(span_of_field(who->binding),
-                   credential->binding != NULL ? credential->binding->name : "");
+           span_equal(span_of_field(who->holder), buf_span(&credential->proved.holder)) &&
+           (who->holder != NULL || span_is(span_of_field(who->binding), binding));
 }
 
 int auth_renew(struct session *session, const Railgun__Auth *auth)

@@ -22,6 +22,8 @@ bool auth_is_unconfirmed(const struct frontd *frontd);
     "this node has not reached a majority since its start, so it cannot check logins: use "        \
     "another node"
 
+/* Is the connection safe from eavesdropping? Otherwise every credential is refused. */
+bool auth_is_private(const struct session *session);
 /* Would this client be refused unless it shows a token or another credential? */
 bool auth_needs_token(const struct session *session);
 /* The role of a client that needs no token and has sent none. */
@@ -31,7 +33,7 @@ const char *auth_local_role(const struct session *session);
  * ERR_AUTH_FAILED. Then only clients without a credential are told the reason: for others
  * *ret_detail is NULL. */
 int auth_greet(struct session *session, const Railgun__Hello *hello, const char **ret_detail);
-/* Replace the token by another one of the same user, or take a new proof of the same binding.
+/* Replace the token by another one of the same user, or take a new proof of the same identity.
  * Returns like auth_greet. */
 int auth_renew(struct session *session, const Railgun__Auth *auth);
 /* For protocols with `checks_expiry` (outlet.h). Other connections end at that moment. */

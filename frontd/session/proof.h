@@ -1,6 +1,6 @@
-/* proof: what a client of a gateway shows instead of a token, such as a password or a signature.
- * The gateway offers it to the session, and then sends a Hello without a token, or an Auth to log
- * in again. No bytes of a frame can make a proof.
+/* proof: what a client shows instead of a user's token, such as a password or a signature. A
+ * gateway offers it to the session, and then sends a Hello without a token, or an Auth to log in
+ * again. Only an issuer's token in a frame becomes a proof, too (frontd/login/bearer.h).
  *
  * A proof only says which binding is proved. auth.c does the rest: it demands TLS, finds
  * the user, logs refusals, and ends the connection when the binding is gone or the time is over. */
@@ -13,6 +13,7 @@
 struct proved {
     struct buf binding;      /* "KIND:NAME"; it need not be bound. Refusals log it, too */
     struct buf holder;       /* a second such name, which must not be barred; may be empty */
+    struct buf person;       /* whom an issuer's token names, for people to read */
     struct buf verifier;     /* of a password: the StoredKey or bcrypt hash that it fits */
     struct buf token_id;     /* instead of `binding`: SCRAM has proved this token */
     uint64_t expires_us;     /* 0: never */

@@ -35,7 +35,8 @@ struct identity {
     uint64_t expires_us; /* 0: never */
     /* After a login with a proof (proof.h). All are owned, and may be NULL. */
     char *binding;           /* "KIND:NAME", instead of token_id */
-    char *holder;            /* the connection ends if this name is barred */
+    char *holder;            /* a second name, such as the subject behind a claim */
+    char *person;            /* whom an issuer's token names; it is only shown */
     char *issuer;            /* that the binding had */
     struct buf verifier;     /* of the password */
     struct rules *narrowing; /* `rules` includes them: see rules_narrow */

@@ -16,14 +16,17 @@
 
 static const char KEY[] = "users"; /* of the changes that leave all rules as they are */
 
-/* Does the request bind the file of a NATS account, which needs level 7? */
-static bool binds_account(const Railgun__Access *request)
+/* Returns 0, or ERR_UNSUPPORTED if the binding needs a higher level. `binding` may be NULL. */
+static int check_level(const struct catalog *catalog, const Railgun__UserBinding *binding,
+                       struct buf *detail)
 {
-    bool binds = request->binding != NULL && request->binding->account != NULL;
-    for (size_t i = 0; i < request->n_bindings; i++) {
-        binds = binds || request->bindings[i]->account != NULL;
+    if (binding != NULL && binding->account != NULL) {
+        return level_need_seven(catalog, BINDING_OF_LEVEL_7, detail);
     }
-    return binds;
+    if (binding != NULL && binding_kind_of(span_or_empty(binding->name), NULL) == BINDING_CLAIM) {
+        return level_need_seven(catalog, BINDING_CLAIM_OF_LEVEL_7, detail);
+    }
+    return 0;
 }
 
 /* Returns the error with which the catalogue would refuse the request now, or 0. A refused request
@@ -119,8 +122,11 @@ int handle_access(struct raftd *self, struct call *call)
         return call_refuse(call, ERR_OVERLOADED, "another change of the user's rules is under way");
     }
     int error = denials_keep(catalog_users(catalog), &request, &rules, &call->detail);
-    if (error == 0 && binds_account(&request)) {
-        error = level_need_seven(catalog, BINDING_OF_LEVEL_7, &call->detail);
+    if (error == 0) {
+        error = check_level(catalog, request.binding, &call->detail);
+    }
+    for (size_t i = 0; error == 0 && i < request.n_bindings; i++) {
+        error = check_level(catalog, request.bindings[i], &call->detail);
     }
     if (error == 0 && guest_rules_exist(request.rules, request.n_rules)) {
         error = level_need_seven(catalog, GUEST_RULES_OF_LEVEL_7, &call->detail);

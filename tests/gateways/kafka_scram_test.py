@@ -63,7 +63,7 @@ def test_each_token_of_a_user_logs_in_with_each_client(node: Node) -> None:
         ) as producer:
             producer.send("scores", b"python").get()
     assert len(stored(node, "scores", *games)) == 4
-    assert "must be a token" in kcat_fails(node, "-L", "-m1", *login("ann", "x", MECHANISMS[0]))
+    assert "wrong user name" in kcat_fails(node, "-L", "-m1", *login("ann", "x", MECHANISMS[0]))
     node.javascript("kafka_scram.mjs", "ann", second)
 
 

@@ -146,7 +146,7 @@ def test_the_token_decides_namespace_and_rights_also_with_tls(node: Node) -> Non
     assert "scores" not in kcat(node, "-L")
     assert "Unknown topic" in kcat(node, "-L", "-t", "new", *login(token))
     assert "Topic authorization failed" in kcat_fails(node, "-Ct", "scores", "-o0", *login(token))
-    assert "must be a token" in kcat_fails(node, "-L", "-m", "2", *login(token + "x"))
+    assert "wrong user name" in kcat_fails(node, "-L", "-m", "2", *login(token + "x"))
 
 
 def test_a_client_that_lacks_its_login_is_told_so(_: Node) -> None:

@@ -208,6 +208,14 @@ spec:
             - {{ print "--set=oidc.issuer=" $oidc.issuer | quote }}
             - {{ required "oidc.issuer needs oidc.audience" $oidc.audience | print "--set=oidc.audience=" | quote }}
             {{- end }}
+            {{- if and $oidc.clientId (not $oidc.issuer) }}
+            {{- fail "oidc.clientId needs oidc.issuer" }}
+            {{- end }}
+            {{- range $key, $value := dict "client_id" $oidc.clientId "scope" $oidc.scope "parameters" $oidc.parameters }}
+            {{- if $value }}
+            - {{ printf "--set=oidc.%s=%s" $key $value | quote }}
+            {{- end }}
+            {{- end }}
             {{- if $oidc.caSecret }}
             - --set=oidc.ca_file=/etc/railgun/oidc-ca/ca.crt
             {{- end }}

@@ -69,6 +69,12 @@ bool amqp_handshake_begin(struct amqp_client *self, struct span *input)
 
 /* --- the login --- */
 
+/* Has the client logged in with a token, of a user or of the issuer? */
+static bool has_token(const struct identity *who)
+{
+    return who->token_id[0] != '\0' || who->person != NULL;
+}
+
 /* The note is the mechanism. */
 static void hello_answered(struct gateway_call *call, void *note,
                            const struct gateway_answer *answer)
@@ -78,7 +84,7 @@ static void hello_answered(struct gateway_call *call, void *note,
     LOCAL_BUF(text);
     if (answer->error == 0) {
         proof_offer(session, NULL);
-        if (session->who.user != NULL && (session->who.binding == NULL || self->login[0] == '\0')) {
+        if (has_token(&session->who) || (session->who.user != NULL && self->login[0] == '\0')) {
             mem_free(self->login); /* a token proves no other name */
             self->login = mem_strdup(session->who.user);
         }
@@ -164,7 +170,7 @@ static void secret_answered(struct gateway_call *call, void *note,
 static void update_secret(struct amqp_client *self, struct span secret)
 {
     LOCAL_SECRET(body);
-    if (self->gateway.session->who.token_id[0] == '\0') {
+    if (!has_token(&self->gateway.session->who)) {
         secret_answered(&self->call, NULL, &(struct gateway_answer){0});
         return;
     }

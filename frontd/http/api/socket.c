@@ -14,6 +14,7 @@
 
 #include "frontd/http/api/websocket.h"
 #include "frontd/base/answer.h"
+#include "frontd/login/bearer.h"
 #include "frontd/rgp/frames.h"
 
 WEB_FILE(socket_openapi, "frontd/http/api/socket.json");
@@ -160,8 +161,9 @@ static bool pass_frames(struct socket *self)
     for (unsigned count = 0; result == 0 && conn_state(conn) < CONN_CLOSING; count++) {
         struct span frame;
         size_t total = 0;
-        uint64_t size_max = conn_state(conn) == CONN_CONNECTED ? FRAME_SIZE_MAX_PRE_AUTH
-                                                               : frontd->settings->frame_bytes_max;
+        uint64_t size_max = conn_state(conn) == CONN_CONNECTED
+                                ? bearer_hello_bytes_max(frontd->settings)
+                                : frontd->settings->frame_bytes_max;
         result = frame_split(rest, (uint32_t) size_max, &frame, &total);
         if (result == 0 && count == FRAMES_PER_TURN) {
             conn_wake(conn);

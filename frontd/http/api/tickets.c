@@ -7,12 +7,11 @@
  * which from then on tells nothing about the token. Must never store a token. */
 #include "frontd/http/api/messaging.h"
 
-#include <assert.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <openssl/sha.h>
+#include <openssl/evp.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,6 +19,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hex.h"
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
@@ -35,14 +35,15 @@
 WEB_FILE(tickets_openapi, "frontd/http/api/tickets.json");
 
 enum { VALID_MS = 30000, UNUSED_MAX = 1000, RANDOM_SIZE = 16, LINK_SIZE_MAX = 59 };
-enum { ASKS_MAX = 1000, ASK_MS = 3000, TICKET_SIZE_MAX = 512 };
-static_assert((int) TOKEN_SIZE <= SHA512_DIGEST_LENGTH, "one hash covers a token");
+enum { ASKS_MAX = 1000, ASK_MS = 3000 };
+/* An issuer's token can be long, and its ticket must fit into the head of a request. */
+enum { TOKEN_BYTES_MAX = 15 << 10, TICKET_SIZE_MAX = 2 * TOKEN_BYTES_MAX + 512 };
 
 struct tickets {
     struct loop *loop;
     struct buf dir;
     struct wheel_timer timer; /* runs while there may be tickets */
-    /* by the ID of a token: its tickets that were issued and not used here since the last sweep */
+    /* by a token's hash: its tickets that were issued and not used here since the last sweep */
     struct hash64 *unused;
     unsigned asks; /* open requests to other nodes */
 };
@@ -50,10 +51,9 @@ struct tickets {
 static uint32_t *unused_of(struct tickets *self, struct span token)
 {
     uint64_t key = 0;
-    struct span id;
-    if (token_id(token, &id) == 0) {
-        memcpy(&key, id.data, sizeof(key));
-    }
+    uint8_t hash[TOKEN_HASH_SIZE];
+    token_hash(token, hash);
+    memcpy(&key, hash, sizeof(key));
     uint32_t *count = hash64_get(self->unused, key);
     if (count == NULL) {
         count = MEM_NEW(uint32_t);
@@ -68,14 +68,17 @@ static void unused_destroy(void *ud)
     hash64_destroy_all(&self->unused);
 }
 
-/* Encrypt or decrypt a token. Each key is used once. */
+/* Encrypt or decrypt a token. Each key is used once, so the counter can begin at 0. */
 static void token_flip(uint8_t *token, size_t size, const uint8_t key[RANDOM_SIZE])
 {
-    uint8_t pad[SHA512_DIGEST_LENGTH];
-    (void) SHA512(key, RANDOM_SIZE, pad); /* returns pad */
-    for (size_t i = 0; i < size && i < sizeof(pad); i++) {
-        token[i] ^= pad[i];
-    }
+    static const uint8_t counter[RANDOM_SIZE] = {0};
+    int written = 0;
+    EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
+    bool is_done =
+        cipher != NULL && EVP_EncryptInit_ex(cipher, EVP_aes_128_ctr(), NULL, key, counter) == 1 &&
+        (size == 0 || EVP_EncryptUpdate(cipher, token, &written, token, (int) size) == 1);
+    INVARIANT(is_done && (size_t) written == size);
+    EVP_CIPHER_CTX_free(cipher);
 }
 
 static const char *link_path(struct tickets *self, struct span ticket, struct buf *out)
@@ -169,6 +172,10 @@ static void issue(struct web_call *call)
         web_fail(call, ERR_DENIED, "a ticket cannot be exchanged for another one");
         return;
     }
+    if (call->token.size > TOKEN_BYTES_MAX) {
+        web_fail(call, ERR_TOO_LARGE, "a token of more than 15 KiB gets no ticket");
+        return;
+    }
     if (*unused >= UNUSED_MAX) {
         web_fail(call, ERR_THROTTLED, "this token has too many unused tickets");
         return;
@@ -205,7 +212,7 @@ static bool use_up(struct tickets *self, struct span ticket, struct buf *token)
     (void) str_take(&ticket, '.');
     struct span digits = str_take(&ticket, '.');
     /* cannot fail: the hash shows that a frontd has made this ticket */
-    (void) hex_read(digits, buf_reserve(token, TOKEN_SIZE), digits.size / 2);
+    (void) hex_read(digits, buf_reserve(token, digits.size / 2 + 1), digits.size / 2);
     buf_advance(token, digits.size / 2);
     token_flip(token->data, token->size, key);
     uint32_t *unused = unused_of(self, buf_span(token));
@@ -231,7 +238,7 @@ bool api_ticket_is_confined(const struct frontd *frontd, struct span token)
     const Railgun__UserToken *found = NULL;
     struct span id;
     if (token_id(token, &id) != 0) {
-        return false; /* a program on this machine has made the ticket without a token */
+        return token.size != 0; /* an issuer's token; a program on this machine needs none */
     }
     const Railgun__User *user =
         users_find_token(catalog_users(frontd->catalog), id, clock_real_us(), &found);

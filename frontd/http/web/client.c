@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 
 #include "frontd/base/answer.h"
+#include "frontd/login/bearer.h"
 
 enum {
     STEPS_PER_TURN = 1024,
@@ -87,8 +88,10 @@ static void refuse_login(struct web_client *self, const struct gateway_answer *a
                    "the namespace has as many connections as its quota allows");
     } else if (code == ERR_AUTH_FAILED && self->token.size != 0) {
         web_fail(&self->call, code,
-                 "the token (rgt1..., without the rest of a connection string) is wrong, expired, "
-                 "revoked or not for this namespace, or it came without TLS");
+                 bearer_is_token(self->call.frontd, buf_span(&self->token))
+                     ? "the issuer's token is refused: the node's log has the cause"
+                     : "the token (rgt1..., without the rest of a connection string) is wrong, "
+                       "expired, revoked or not for this namespace, or it came without TLS");
     } else {
         web_fail_with(&self->call, answer->body);
     }

@@ -77,7 +77,10 @@ static int64_t time_left_ms(const struct identity *who)
 static void fail_login(struct kafka_call *call)
 {
     struct kafka_client *client = client_of(call);
-    send_refusal(call, KAFKA_SASL_AUTHENTICATION_FAILED, client->mechanism->refusal);
+    send_refusal(call, KAFKA_SASL_AUTHENTICATION_FAILED,
+                 auth_is_private(call->session)
+                     ? client->mechanism->refusal
+                     : "a login from another machine needs TLS: set security.protocol=SASL_SSL");
     client->is_leaving = true;
 }
 
@@ -115,14 +118,17 @@ static void log_in_done(struct kafka_call *call, void *ud, const struct gateway_
 static void log_in(struct kafka_call *call, const struct span *token)
 {
     struct kafka_client *client = client_of(call);
-    LOCAL_SECRET(hello);
+    LOCAL_SECRET(body);
     if (client->logs_in_again) {
         client->logs_in_again = false;
-        kafka_ask(call, BODY(AUTH), span_of(""), log_in_done, NULL);
+        if (token != NULL) {
+            VIEW_WRITE(&body, auth, .mechanism = span_of("token"), WITH(data, *token));
+        }
+        kafka_ask(call, BODY(AUTH), buf_span(&body), log_in_done, NULL);
     } else {
         client->login = LOGIN_ASKED;
-        gateway_put_hello(&hello, call->client_id, token);
-        kafka_ask(call, BODY(HELLO), buf_span(&hello), log_in_done, NULL);
+        gateway_put_hello(&body, call->client_id, token);
+        kafka_ask(call, BODY(HELLO), buf_span(&body), log_in_done, NULL);
     }
 }
 
@@ -174,21 +180,15 @@ static void take_bearer(struct kafka_call *call, struct span message)
     log_in(call, NULL);
 }
 
-static const char BEARER_REFUSAL[] =
-    "invalid_token: it is wrong or expired, its subject is not bound to a user, or it came without "
-    "TLS; the gateway's log says which";
-static const char PLAIN_REFUSAL[] =
-    "the password must be a token (rgt1...), or be bound to this name; this one is wrong, expired "
-    "or revoked, or it came without TLS";
-static const char SCRAM_REFUSAL[] =
-    "the password must be a token (rgt1...) of this user, or be bound to this name; it is wrong, "
-    "expired or revoked, or it came without TLS. A token that was made below cluster level 4 "
-    "cannot use SCRAM: make a new token";
+/* A stranger must not learn whether a name exists, so only the log has the cause. */
+static const char BEARER_REFUSAL[] = "invalid_token: the gateway's log has the cause";
+static const char PASSWORD_REFUSAL[] =
+    "wrong user name or password: the gateway's log has the cause";
 
 static const struct sasl_mechanism MECHANISMS[] = {
-    {"PLAIN", take_plain, PLAIN_REFUSAL, 0},
-    {"SCRAM-SHA-256", take_scram, SCRAM_REFUSAL, 256},
-    {"SCRAM-SHA-512", take_scram, SCRAM_REFUSAL, 512},
+    {"PLAIN", take_plain, PASSWORD_REFUSAL, 0},
+    {"SCRAM-SHA-256", take_scram, PASSWORD_REFUSAL, 256},
+    {"SCRAM-SHA-512", take_scram, PASSWORD_REFUSAL, 512},
     {"OAUTHBEARER", take_bearer, BEARER_REFUSAL, 0}, /* the last one: it needs an issuer */
 };
 

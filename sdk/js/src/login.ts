@@ -50,7 +50,7 @@ function parseList(text: string): Login {
 
 export function parseLogin(text: string): Login {
   const invalid = (why: string) => usage(`the connection string is not valid: ${why}`);
-  if (text.length > 4096) throw invalid("it is too long");
+  if (text.length > 16384) throw invalid("it is too long");
   if (!text.startsWith("railgun://")) return parseList(text);
   if (/[^!-~]|%/.test(text)) throw invalid("it has a space or another character that needs none");
   const found = /^railgun:\/\/(?:([^@/?]+)@)?([^@/?]+)\/?(?:\?(.*))?$/.exec(text);
