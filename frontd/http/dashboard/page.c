@@ -21,7 +21,7 @@
     FILE(search, js) FILE(settings, js) FILE(partitions, js) FILE(keys, js) FILE(scope, js)        \
     FILE(lists, js) FILE(controls, js) FILE(mirrors, js) FILE(timers, js) FILE(queues, js)         \
     FILE(deleted, js) FILE(drain, js) FILE(exchanges, js) FILE(stalls, js) FILE(kafka_group, js)   \
-    FILE(trace, js)
+    FILE(trace, js) FILE(login, js)
 /* clang-format on */
 
 #define INCLUDE(name, end) WEB_FILE(page_##name, "frontd/http/dashboard/page/" #name "." #end);
@@ -38,17 +38,55 @@ static const struct {
 
 enum { STATUS_OK = 200 };
 
+/* The page may call only its node, and the origin of the issuer with which people log in. With
+ * Trusted Types, the browser refuses to turn any text into markup or script. */
+static void add_policy(struct web_call *call)
+{
+    const struct oidc_settings *oidc = &call->frontd->settings->oidc;
+    LOCAL_BUF(policy);
+    buf_append_text(&policy, "default-src 'none'; script-src 'self'; style-src 'self'; "
+                             "connect-src 'self'");
+    if (oidc->client_id[0] != '\0') { /* then discovery_check has seen that the issuer is a URL */
+        const char *host = oidc->issuer + strcspn(oidc->issuer, "/");
+        host += strspn(host, "/");
+        buf_printf(&policy, " %.*s", (int) (host + strcspn(host, "/") - oidc->issuer),
+                   oidc->issuer);
+    }
+    buf_append_text(&policy, "; img-src 'self'; base-uri 'none'; form-action 'none'; "
+                             "frame-ancestors 'none'; require-trusted-types-for 'script'; "
+                             "trusted-types 'none'");
+    web_add_header(call, "Content-Security-Policy", buf_span(&policy));
+}
+
+/* Tell the page how people log in with the issuer. Each browser that does so learns all of it. */
+static void get_issuer(struct web_call *call)
+{
+    const struct oidc_settings *oidc = &call->frontd->settings->oidc;
+    const char *const members[][2] = {
+        {"issuer", oidc->issuer}, {"client_id", oidc->client_id},   {"audience", oidc->audience},
+        {"scope", oidc->scope},   {"parameters", oidc->parameters},
+    };
+    size_t count = oidc->client_id[0] != '\0' ? sizeof(members) / sizeof(members[0]) : 0;
+    LOCAL_BUF(json);
+    buf_append_byte(&json, '{');
+    for (size_t i = 0; i < count; i++) {
+        buf_printf(&json, "%s\"%s\": ", i != 0 ? ", " : "", members[i][0]);
+        json_quoted(&json, span_of(members[i][1]));
+    }
+    buf_append_text(&json, "}\n");
+    web_respond(call, STATUS_OK, WEB_JSON, buf_span(&json));
+}
+
 static void get_file(struct web_call *call)
 {
-    /* With Trusted Types, the browser refuses to turn any text into markup or script. */
-    static const char policy[] =
-        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
-        "img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
-        "require-trusted-types-for 'script'; trusted-types 'none'";
     const char *name = web_param(call, "file");
+    if (name != NULL && strcmp(name, "issuer.json") == 0) {
+        get_issuer(call);
+        return;
+    }
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         if (strcmp(files[i].name, name != NULL ? name : "index.html") == 0) {
-            web_add_header(call, "Content-Security-Policy", span_of(policy));
+            add_policy(call);
             web_add_header(call, "Referrer-Policy", span_of("same-origin"));
             web_respond(call, STATUS_OK, files[i].type, span_of(files[i].content));
             return;
@@ -58,7 +96,9 @@ static void get_file(struct web_call *call)
 }
 
 static const struct web_route routes[] = {
-    {"GET", "/", get_file, NULL, WEB_PUBLIC},
+    /* The parameters are for the page: the response of an issuer that cannot use the fragment. */
+    {"GET", "/", get_file, "code state iss scope session_state error error_description error_uri",
+     WEB_PUBLIC},
     {"GET", "/dashboard/{file}", get_file, NULL, WEB_PUBLIC},
     {0},
 };

@@ -1,5 +1,6 @@
 // Requests to the public HTTP interface. The token stays in this tab, and is sent only in a header.
 import { namespaceGuard, pathOf } from "./address.js";
+import { forgetGrant, grant, renewIfDue } from "./login.js";
 
 /** @typedef {import("./address.js").Query} Query */
 
@@ -27,7 +28,6 @@ export class Refusal extends Error {
     this.status = status;
     this.detail = detail ?? "";
     this.code = error;
-    if (status === 401) dispatchEvent(new Event("unauthorized"));
   }
 }
 
@@ -45,16 +45,17 @@ const ROLES = { pub: ["write"], sub: ["read", "consume"], ensure: ["admin"] };
 export const login = {
   /** @type {User | undefined} */
   user: undefined,
-  token: () => sessionStorage.getItem(TOKEN),
-  /** @param {string | null} token */
+  token: () => grant()?.token ?? sessionStorage.getItem(TOKEN),
+  /** @param {string | null} token replaces any login */
   setToken(token) {
+    forgetGrant();
     if (token === null) sessionStorage.removeItem(TOKEN);
     else sessionStorage.setItem(TOKEN, token);
   },
   isOperator: () => ["operator", "root"].some((role) => login.user?.roles.includes(role)),
   /**
    * Could the user do this with some name? It only hides buttons: the node decides.
-   * @param {keyof ROLES} verb @param {RegExp} target of a rule @returns {boolean}
+   * @param {keyof typeof ROLES} verb @param {RegExp} target of a rule @returns {boolean}
    */
   may: (verb, target) => login.isOperator() ||
     ROLES[verb].some((role) => login.user?.roles.includes(role)) || login.hasRule(verb, target),
@@ -71,11 +72,12 @@ export const login = {
  */
 export async function request(names, query = {}, options = {}) {
   const headers = new Headers(options.headers);
-  if (login.token() !== null) headers.set("Authorization", `Bearer ${login.token()}`);
   if (names.some((name) => /^\.{0,2}$/.test(name))) { // the browser would ask for another path
     throw new Error("A name cannot be empty, or only dots");
   }
   const url = `${BASE}v1${pathOf(names, query)}`;
+  await renewIfDue();
+  if (login.token() !== null) headers.set("Authorization", `Bearer ${login.token()}`);
   const response = await fetch(url, { ...options, headers }).catch(() => {
     throw new Error(options.method
       ? "The node did not answer, so it is not known whether this was done"
@@ -121,13 +123,13 @@ export function post(names, query = {}, options = {}) {
 
 /**
  * All pages of a list of things with names.
- * @param {string} name of the route @returns {Promise<any[]>}
+ * @param {string} name of the route @param {Query} query @returns {Promise<any[]>}
  */
-export async function list(name, field = "items") {
+export async function list(name, field = "items", query = {}) {
   /** @type {{name: string}[]} */
   const items = [];
   for (let more = true; more; ) {
-    const page = await get([name], { after: items.at(-1)?.name });
+    const page = await get([name], { ...query, after: items.at(-1)?.name });
     items.push(...page[field]);
     more = page.more === true;
   }
@@ -172,6 +174,7 @@ export async function follow(names, query, signal, { onEvent, onState }) {
     let silence = setTimeout(abort, SILENCE_MS);
     let isLive = false;
     let why = "";
+    const token = login.token();
     try {
       const response = await request(names, query, { headers, signal: attempt.signal });
       /** @type {Record<string, string>} */
@@ -195,7 +198,9 @@ export async function follow(names, query, signal, { onEvent, onState }) {
     } catch (error) {
       if (error instanceof Refusal) {
         why = error.message;
-        const isFinal = error.status <= 500 && ![408, 429].includes(error.status);
+        // A stream ends with 401 when its token expires, even if the page has a new token.
+        const isRenewed = error.status === 401 && login.token() !== token;
+        const isFinal = error.status <= 500 && ![408, 429].includes(error.status) && !isRenewed;
         if (isFinal) return onState("stopped", why);
       }
     } finally {
