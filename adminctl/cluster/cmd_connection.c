@@ -31,6 +31,13 @@ static void put_connection(struct output *out, const Railgun__FrontdConnections 
                        "age_ms consumers subscriptions unsent_bytes=outbound_bytes");
     }
     report_text(out, "client", info->client);
+    report_text(out, "token_id", info->token_id);
+    report_text(out, "identity", info->identity);
+    report_text(out, "person", info->person);
+    report_bytes_if(out, "bytes_in_per_s", info->has_bytes_in_per_s, info->bytes_in_per_s);
+    report_bytes_if(out, "bytes_out_per_s", info->has_bytes_out_per_s, info->bytes_out_per_s);
+    report_bytes_if(out, "bytes_in", info->has_bytes_in, info->bytes_in);
+    report_bytes_if(out, "bytes_out", info->has_bytes_out, info->bytes_out);
     output_end(out);
 }
 
@@ -60,9 +67,12 @@ static int connection_ls(struct ctl *ctl)
         }
     }
     LOCAL_BUF(columns);
-    (void) output_sort(out, "node", "", &columns); /* each row has it */
+    /* Each row has both columns. A person sees the client that sends most at the top. */
+    (void) output_sort(out, is_short ? "-bytes_in_per_s" : "node", "", &columns);
     if (is_short) {
-        listing_set_form(ctl, "id node protocol user address age unsent client");
+        listing_set_form(ctl,
+                         "id node protocol user token=token_id:? person:? identity:? address age "
+                         "in/s=bytes_in_per_s out/s=bytes_out_per_s unsent:? client");
     }
     int printed = report_end(&out);
     if (result == 0 && shown < count) {
@@ -93,8 +103,10 @@ const struct command connection_commands[] = {
     {.usage = "adminctl connection VERB ...", .summary = "list the connected clients; close one"},
     {.usage = "adminctl connection ls [TEXT] [--all]",
      .summary = "list the clients of all nodes and protocols",
-     .help = "List the clients of all nodes that can be reached. With TEXT: only those that have "
-             "it in their user, namespace, address, protocol or name. Needs the role operator.",
+     .help = "List the clients of all nodes that can be reached, with their tokens, and their "
+             "bytes per second in the last 5 to 10 s. With TEXT: only those that have it in their "
+             "user, identity, namespace, address, protocol or name, or as their ID or token ID. "
+             "Needs the role operator.",
      OPTIONS(connection_ls_specs),
      .what = "list the connections",
      .run = connection_ls},

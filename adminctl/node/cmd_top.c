@@ -22,10 +22,13 @@
 
 enum {
     INTERVAL_MIN_MS = 100,
-    ANSWER_MS = 2000,   /* timeout on a terminal, where `q` must not wait for long */
-    HEAD_LINES = 3,     /* lines before each list: an empty line, the name, the titles */
-    DAEMON_LINES = 7,   /* the list of daemons, if there is one of each */
-    DAEMON_SCREEN = 15, /* a screen with fewer lines shows no daemons */
+    ANSWER_MS = 2000,       /* timeout on a terminal, where `q` must not wait for long */
+    HEAD_LINES = 3,         /* lines before each list: an empty line, the name, the titles */
+    DAEMON_LINES = 7,       /* the list of daemons, if there is one of each */
+    DAEMON_SCREEN = 15,     /* a screen with fewer lines shows no daemons */
+    CONNECTION_ROWS = 3,    /* on a screen */
+    CONNECTION_SCREEN = 24, /* a screen with fewer lines shows no connections */
+    CONNECTIONS_PRINTED = 10,
     CONTROL_C = 3,
 };
 
@@ -70,6 +73,7 @@ static int add_items(struct ctl *ctl, char *namespace_, const char *what, struct
                              WITH(sums, sums),   .namespace_ = namespace_};
     int result = namespaces_walk(ctl, &request, what, add_item, &adding);
     request.kind = RAILGUN__KIND__KIND_GROUP;
+    request.details = true; /* for `stall` */
     return result == 0 ? namespaces_walk(ctl, &request, what, add_item, &adding) : result;
 }
 
@@ -118,10 +122,24 @@ static int add_daemons(struct ctl *ctl, const char *what, struct top_sample *sam
     return 0;
 }
 
+static int add_connections(struct ctl *ctl, const char *what, struct top_sample *sample)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_CONNECTIONS)};
+    int result = ASK(ctl, &request, what, &answer);
+    for (size_t i = 0; result == 0 && i < answer->n_frontds; i++) {
+        for (size_t j = 0; j < answer->frontds[i]->n_connections; j++) {
+            top_add_connection(sample, answer->frontds[i]->connections[j]);
+        }
+    }
+    return result;
+}
+
 static int take_sample(struct ctl *ctl, const char *what, struct top_sample *ret_sample)
 {
     struct top_sample sample = {.at_ms = ctl_now_ms()};
     int result = add_daemons(ctl, what, &sample);
+    result = result == 0 ? add_connections(ctl, what, &sample) : result;
     result = result == 0 ? add_namespaces(ctl, what, &sample) : result;
     if (result != 0) {
         top_release(&sample);
@@ -136,7 +154,7 @@ static int take_sample(struct ctl *ctl, const char *what, struct top_sample *ret
 static int show_once(struct ctl *ctl, uint64_t interval_ms)
 {
     static const char what[] = "get the node's state";
-    static const size_t all[TOP_KINDS] = {SIZE_MAX, SIZE_MAX, SIZE_MAX};
+    static const size_t all[TOP_KINDS] = {SIZE_MAX, SIZE_MAX, CONNECTIONS_PRINTED, SIZE_MAX};
     struct top_sample before = {0};
     struct top_sample now = {0};
     int result = take_sample(ctl, what, &before);
@@ -184,10 +202,12 @@ static void draw(const struct ctl *ctl, const struct top_sample *sample, bool is
     size_t columns = size.ws_col != 0 ? size.ws_col : 80;
     /* streams and groups share the lines: if one list needs fewer, the other gets more */
     size_t heads = 2 + 2 * HEAD_LINES + (lines >= DAEMON_SCREEN ? DAEMON_LINES : 0);
+    size_t connections = lines >= CONNECTION_SCREEN ? CONNECTION_ROWS : 0;
+    heads += connections != 0 ? HEAD_LINES + connections : 0;
     size_t room = lines > heads + 2 ? lines - heads : 2;
     size_t groups = sample->lists[TOP_GROUPS].count;
     groups = groups < room / 2 ? groups : room / 2;
-    const size_t rows[TOP_KINDS] = {room - groups, groups, SIZE_MAX};
+    const size_t rows[TOP_KINDS] = {room - groups, groups, connections, SIZE_MAX};
     struct output *out = output_new(OUTPUT_TABLE);
     output_object(out, NULL);
     top_put(sample, out, rows);
@@ -286,9 +306,10 @@ const struct command top_commands[] = {
     {.usage = "adminctl top [--once] [--all] [--interval TIME]",
      .summary = "show the busiest streams and groups, live",
      .help =
-         "Show streams, groups and daemons with their rates, the busiest first, until you press "
-         "q.\nIt covers all namespaces, and shows NAMESPACE/STREAM for others than default; with "
-         "-N, only that one. If the output is no terminal, or with -o json, it is printed once.",
+         "Show streams, groups, connections and daemons with their rates, the busiest first, until "
+         "you press q.\nIt covers all namespaces, and shows NAMESPACE/STREAM for others than "
+         "default; with -N, only that one. If the output is no terminal, or with -o json, it is "
+         "printed once.",
      OPTIONS(top_specs),
      .run = cmd_top},
     {0},

@@ -6,6 +6,7 @@
 #include "adminctl/base/report.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 
 static struct top_row *add(struct top_sample *self, enum top_kind kind, const char *name)
@@ -25,6 +26,7 @@ void top_add_item(struct top_sample *self, const Railgun__ListItem *item)
     row->total = item->next_offset;
     if (is_group) {
         row->group = mem_strdup(item->group);
+        row->state = item->stall != NULL ? mem_strdup(or_empty(item->stall->cause)) : NULL;
         row->count = item->lag;
         row->in_flight = item->in_flight;
         row->members = item->members;
@@ -73,6 +75,19 @@ void top_add_daemon(struct top_sample *self, uint32_t node, const char *name,
     row->total_out = sum(daemon, "railgun_bus_sent_bytes_total", "railgun_bytes_out_total");
 }
 
+void top_add_connection(struct top_sample *self, const Railgun__ConnectionInfo *connection)
+{
+    struct top_row *row = add(self, TOP_CONNECTIONS, connection->id);
+    LOCAL_BUF(client);
+    buf_printf(&client, "%s %s%s%s %s", or_empty(connection->protocol), or_empty(connection->user),
+               connection->user != NULL ? "@" : "", or_empty(connection->address),
+               or_empty(connection->client));
+    row->client = mem_strdup(buf_text(&client));
+    row->is_known = connection->has_bytes_in_per_s;
+    row->rate = (double) connection->bytes_in_per_s;
+    row->rate_out = (double) connection->bytes_out_per_s;
+}
+
 /* --- rates --- */
 
 static int compare_names(const void *a, const void *b)
@@ -90,7 +105,8 @@ static int compare_rates(const void *a, const void *b)
 {
     const struct top_row *one = a;
     const struct top_row *other = b;
-    int result = (one->rate < other->rate) - (one->rate > other->rate);
+    double more = (other->rate + other->rate_out) - (one->rate + one->rate_out);
+    int result = (more > 0) - (more < 0);
     return result != 0 ? result : compare_names(a, b);
 }
 
@@ -113,7 +129,7 @@ void top_compare(struct top_sample *self, struct top_sample *before)
         struct top_list *list = &self->lists[kind];
         struct top_list *old = &before->lists[kind];
         sort(old, compare_names);
-        for (size_t i = 0; i < list->count; i++) {
+        for (size_t i = 0; kind != TOP_CONNECTIONS && i < list->count; i++) {
             struct top_row *row = &list->rows[i];
             const struct top_row *was =
                 old->count == 0
@@ -151,6 +167,14 @@ static void put_row(const struct top_sample *self, enum top_kind kind, const str
         report_number_if(out, "members", row->is_known, row->members);
         output_text(out, "stream", span_of(row->name));
         output_text(out, "group", span_of(row->group));
+        report_text(out, "stalled", row->state);
+        return;
+    }
+    if (kind == TOP_CONNECTIONS) {
+        put_rate(self, row, out, "bytes_in_per_s", row->rate);
+        put_rate(self, row, out, "bytes_out_per_s", row->rate_out);
+        output_text(out, "id", span_of(row->name));
+        output_text(out, "client", span_of(row->client));
         return;
     }
     if (kind == TOP_STREAMS) {
@@ -173,10 +197,13 @@ static void put_row(const struct top_sample *self, enum top_kind kind, const str
 
 void top_put(const struct top_sample *self, struct output *out, const size_t rows_max[TOP_KINDS])
 {
-    static const char *const names[TOP_KINDS] = {"streams", "groups", "daemons"};
+    static const char *const names[TOP_KINDS] = {"streams", "groups", "connections", "daemons"};
     report_text(out, "health", self->health);
     for (size_t kind = 0; kind < TOP_KINDS; kind++) {
         const struct top_list *list = &self->lists[kind];
+        if (kind == TOP_CONNECTIONS && rows_max[kind] == 0) {
+            continue;
+        }
         output_list(out, names[kind]);
         for (size_t i = 0; i < list->count && i < rows_max[kind]; i++) {
             output_object(out, NULL);
@@ -195,6 +222,7 @@ void top_release(struct top_sample *self)
             mem_free(list->rows[i].name);
             mem_free(list->rows[i].group);
             mem_free(list->rows[i].state);
+            mem_free(list->rows[i].client);
         }
         mem_free(list->rows);
     }

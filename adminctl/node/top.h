@@ -1,5 +1,6 @@
 /* top: compares the counters of streams, groups and daemons at two moments, and computes rates from
- * them. Sends no requests: the caller adds what the node reports. */
+ * them. Connections come with their rates. Sends no requests: the caller adds what the node
+ * reports. */
 #ifndef ADMINCTL_NODE_TOP_H
 #define ADMINCTL_NODE_TOP_H
 
@@ -11,11 +12,13 @@
 
 struct Railgun__ListItem;
 struct Railgun__DaemonInfo;
+struct Railgun__ConnectionInfo;
 
 struct top_row {
-    char *name;     /* name of the stream or daemon */
+    char *name;     /* name of the stream or daemon, or ID of a connection */
     char *group;    /* NULL: none */
-    char *state;    /* state of a daemon; else NULL */
+    char *state;    /* state of a daemon, or why a group is stalled; else NULL */
+    char *client;   /* of a connection: its protocol, user, address and program */
     uint32_t node;  /* of a daemon; 0: only one node is shown */
     bool is_known;  /* logd has reported the numbers */
     uint64_t size;  /* bytes of a stream, or memory of a daemon */
@@ -29,7 +32,7 @@ struct top_row {
     double rate_out;
 };
 
-enum top_kind { TOP_STREAMS, TOP_GROUPS, TOP_DAEMONS, TOP_KINDS };
+enum top_kind { TOP_STREAMS, TOP_GROUPS, TOP_CONNECTIONS, TOP_DAEMONS, TOP_KINDS };
 
 struct top_sample {
     uint64_t at_ms;
@@ -45,6 +48,7 @@ struct top_sample {
 void top_add_item(struct top_sample *self, const struct Railgun__ListItem *item);
 void top_add_daemon(struct top_sample *self, uint32_t node, const char *name,
                     const struct Railgun__DaemonInfo *daemon);
+void top_add_connection(struct top_sample *self, const struct Railgun__ConnectionInfo *connection);
 /* Set the rates since an earlier sample, and sort: the fastest first. */
 void top_compare(struct top_sample *self, struct top_sample *before);
 /* Add the lists to an open object, each with at most this many rows. */

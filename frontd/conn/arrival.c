@@ -42,6 +42,7 @@ void conn_note_input(struct conn *self, size_t size)
 {
     struct conn_backlog *backlog = &self->backlog;
     self->set->counts.bytes_in += size;
+    traffic_add(&self->traffic_in, size, conn_age_ms(self));
     self->received_ms = self->read_ms = conn_now_ms(self);
     if (backlog->bytes == 0) {
         self->input_since_ms = loop_input_since_ms(self->set->loop);

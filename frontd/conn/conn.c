@@ -432,6 +432,7 @@ void conn_write(struct conn *self)
                      : outq_write_encrypted(&self->out, self->tls, WRITE_BYTES_MAX, &written);
 
     self->set->counts.bytes_out += written;
+    traffic_add(&self->traffic_out, written, conn_age_ms(self));
     self->written_bytes += queued - self->out.bytes;
     if (written != 0) {
         self->sent_ms = conn_now_ms(self);

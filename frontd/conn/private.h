@@ -10,6 +10,7 @@
 #include "frontd/conn/chunks.h"
 #include "frontd/conn/conn.h"
 #include "frontd/conn/gate.h"
+#include "frontd/conn/traffic.h"
 
 enum { CONN_FRAME_RATE_MIN = 1024 }; /* lowest rate of unfinished input, in bytes per second */
 
@@ -109,6 +110,8 @@ struct conn {
     int refusal;      /* see conn_refuse_if_silent */
     struct outq out;
     uint64_t written_bytes;
+    struct traffic traffic_in;
+    struct traffic traffic_out;
     uint64_t allowed_bytes; /* see conn_allow_outbound */
     uint64_t room_below;    /* call on_room when less than this is queued; 0: do not call it */
 
@@ -144,6 +147,11 @@ struct conn {
 static inline uint64_t conn_now_ms(const struct conn *self)
 {
     return loop_now_ms(self->set->loop);
+}
+
+static inline uint64_t conn_age_ms(const struct conn *self)
+{
+    return conn_now_ms(self) - self->opened_ms;
 }
 
 static inline bool conn_is_open(const struct conn *self)

@@ -1,11 +1,13 @@
 /* describe_connections: see the header. Each frontd looks through its own clients, and lists a
- * limited number of them. */
+ * limited number of them: the busiest. */
 #include "frontd/rgp/describe_connections.h"
 
 #include <strings.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
@@ -15,16 +17,23 @@
 #include "common/wire/router.view.h"
 
 #include "frontd/base/line.h"
+#include "frontd/conn/traffic.h"
 #include "frontd/topics/neighbours/neighbours.h"
 #include "frontd/rgp/gathering.h"
 #include "frontd/session/audit.h"
+#include "frontd/session/connection_id.h"
 
-enum { ASK_TIMEOUT_MS = 1000, LISTED_MAX = 500, ALL_LISTED_MAX = 2000, ID_SIZE = 96 };
+enum { ASK_TIMEOUT_MS = 1000, LISTED_MAX = 500, ALL_LISTED_MAX = 2000 };
+
+struct match {
+    const struct session *session;
+    uint64_t rate; /* bytes per second, in both directions */
+};
 
 struct search {
     struct connections_ask_view ask; /* with `close`, `text` is the ID of the connection */
     uint64_t count;
-    struct buf *out;
+    struct match *matches; /* `count` of them, unless a connection is to be closed */
 };
 
 /* In any case. */
@@ -38,6 +47,45 @@ static bool contains(struct span text, struct span part)
     return false;
 }
 
+/* The result points into the session and into `id`. */
+static struct connection_info_view info_of(const struct session *session, const char *id)
+{
+    struct conn_traffic traffic = conn_traffic(session->conn);
+    return (struct connection_info_view){
+        .user = span_of_field(session->who.user),
+        .namespace_ = session->namespace_,
+        .address = span_of(session->address_text),
+        .protocol = span_of_field(session->outlet->protocol),
+        .client = span_of(session->client),
+        WITH(encrypted, conn_is_encrypted(session->conn)),
+        WITH(age_ms, loop_now_ms(session->frontd->loop) - session->greeted_ms),
+        WITH(consumers, session->channel_count),
+        WITH(subscriptions, session->subscription_count),
+        WITH(outbound_bytes, conn_outbound_bytes(session->conn)),
+        .id = span_of(id),
+        .token_id = span_of(session->who.token_id),
+        .identity = span_of_field(session->who.binding),
+        WITH(bytes_in, traffic.bytes_in),
+        WITH(bytes_out, traffic.bytes_out),
+        WITH(bytes_in_per_s, traffic.in_per_s),
+        WITH(bytes_out_per_s, traffic.out_per_s),
+    };
+}
+
+static bool is_match(const struct connection_info_view *info, struct span text)
+{
+    const struct span texts[] = {info->user,   info->namespace_, info->address, info->protocol,
+                                 info->client, info->identity,   info->person};
+    const struct span exact = span_of("user=");
+    bool matches =
+        text.size == 0 || span_equal(text, info->id) || span_equal(text, info->token_id) ||
+        (span_begins_with(text, exact) && span_equal(span_after(text, exact.size), info->user));
+    for (size_t i = 0; !matches && i < sizeof(texts) / sizeof(texts[0]); i++) {
+        matches = contains(texts[i], text);
+    }
+    return matches;
+}
+
 static void search_visit(void *ud, struct conn *conn)
 {
     struct search *self = ud;
@@ -45,9 +93,7 @@ static void search_visit(void *ud, struct conn *conn)
     if (session->greeted_ms == 0) {
         return;
     }
-    const char *id =
-        STR_FORMAT(ID_SIZE, "%" PRIu64 "-%s-%" PRIx64 "-%" PRIu64, session->frontd->node,
-                   session->frontd->name, bus_epoch(session->frontd->bus), session->publisher);
+    const char *id = CONNECTION_ID(session);
     if (self->ask.close) {
         if (span_is(self->ask.text, id)) {
             self->count++;
@@ -56,38 +102,36 @@ static void search_visit(void *ud, struct conn *conn)
         }
         return;
     }
-    struct connection_info_view info = {
-        .user = span_of_field(session->who.user),
-        .namespace_ = session->namespace_,
-        .address = span_of(session->address_text),
-        .protocol = span_of_field(session->outlet->protocol),
-        .client = span_of(session->client),
-        WITH(encrypted, conn_is_encrypted(conn)),
-        WITH(age_ms, loop_now_ms(session->frontd->loop) - session->greeted_ms),
-        WITH(consumers, session->channel_count),
-        WITH(subscriptions, session->subscription_count),
-        WITH(outbound_bytes, conn_outbound_bytes(conn)),
-        .id = span_of(id),
-    };
-    const struct span texts[] = {info.user, info.namespace_, info.address, info.protocol,
-                                 info.client};
-    const struct span exact = span_of("user=");
-    bool matches =
-        self->ask.text.size == 0 || (span_begins_with(self->ask.text, exact) &&
-                                     span_equal(span_after(self->ask.text, exact.size), info.user));
-    for (size_t i = 0; !matches && i < sizeof(texts) / sizeof(texts[0]); i++) {
-        matches = contains(texts[i], self->ask.text);
+    struct connection_info_view info = info_of(session, id);
+    if (is_match(&info, self->ask.text)) {
+        self->matches[self->count++] =
+            (struct match){session, info.bytes_in_per_s + info.bytes_out_per_s};
     }
-    if (matches && self->count++ < self->ask.limit) {
-        VIEW_WRITE(self->out, frontd_connections, .connections_view = &info);
-    }
+}
+
+static int compare_rates(const void *a, const void *b)
+{
+    const struct match *one = a;
+    const struct match *other = b;
+    return (one->rate < other->rate) - (one->rate > other->rate);
 }
 
 static void append_own(struct buf *out, struct frontd *frontd, struct span ask)
 {
-    struct search search = {.ask = connections_ask_view(ask), .out = out};
+    struct search search = {.ask = connections_ask_view(ask),
+                            .matches = MEM_NEW_ARRAY(conn_set_count(frontd->conns), struct match)};
     conn_set_each(frontd->conns, search_visit, &search);
+    size_t listed = search.ask.close ? 0 : min_u64(search.count, search.ask.limit);
+    if (listed != 0 && listed < search.count) {
+        sort_items(search.matches, search.count, sizeof(search.matches[0]), compare_rates);
+    }
+    for (size_t i = 0; i < listed; i++) {
+        const struct session *session = search.matches[i].session;
+        struct connection_info_view info = info_of(session, CONNECTION_ID(session));
+        VIEW_WRITE(out, frontd_connections, .connections_view = &info);
+    }
     pb_append_varint(out, FRONTD_CONNECTIONS__COUNT, search.count);
+    mem_free(search.matches);
 }
 
 void describe_connections_on_ask(struct frontd *frontd, const struct bus_message *message)
@@ -105,7 +149,8 @@ static void part_done(struct request *part, enum bus_outcome outcome,
     struct buf *out = &part->gathering->parts;
     uint32_t name = (uint32_t) part->number;
     uint64_t node = name_node(name) != 0 ? name_node(name) : part->frontd->node;
-    const char *id_start = STR_FORMAT(ID_SIZE, "%" PRIu64 "-frontd-%u-", node, name_instance(name));
+    const char *id_start =
+        STR_FORMAT(CONNECTION_ID_SIZE, "%" PRIu64 "-frontd-%u-", node, name_instance(name));
     size_t whole = pb_begin(out, DESCRIBE_OK__FRONTDS);
     pb_append_varint(out, FRONTD_CONNECTIONS__NODE, node);
     size_t daemon = pb_begin(out, FRONTD_CONNECTIONS__DAEMON);
@@ -187,9 +232,9 @@ int describe_connections_close(struct session *self, const struct frame_view *vi
     if (result == 0) {
         LOCAL_BUF(detail);
         buf_append_text(&detail, "CLOSE_CONNECTION ");
-        buf_append(&detail, span_make(id.data, min_u64(id.size, ID_SIZE)));
+        buf_append(&detail, span_make(id.data, min_u64(id.size, CONNECTION_ID_SIZE)));
         audit_change(self, gathering->asker, "change of the cluster", NULL, buf_text(&detail));
-        ask_all(gathering, span_make(id.data, min_u64(id.size, ID_SIZE)), true);
+        ask_all(gathering, span_make(id.data, min_u64(id.size, CONNECTION_ID_SIZE)), true);
     }
     return result;
 }
