@@ -16,6 +16,7 @@
 #include "frontd/kafka/core/room.h"
 #include "frontd/kafka/groups/empty.h"
 #include "frontd/kafka/groups/held.h"
+#include "frontd/kafka/groups/rebalances.h"
 #include "frontd/kafka/groups/saved.h"
 
 enum {
@@ -238,6 +239,8 @@ static void held_prepare(struct held *held)
     } else {
         empty_write(held, old, out);
     }
+    rebalances_log(buf_span(&held->key), old != NULL ? buf_span(&old->message) : span_of(""),
+                   buf_span(out));
     held->content = content;
     held->mark = MARK_NONE;
     held->write_ms = loop_now_ms(frontd->loop);
