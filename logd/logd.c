@@ -88,6 +88,12 @@ static const struct conf_key logd_keys[] = {
         "Shortest interval between two checks of a stream's limits."),
     KEY("retention.clock_settle", CONF_DURATION, clock_settle_ms, "1h", 1000, UINT64_C(2592000000),
         "Has no effect. Ages do not depend on the wall clock."),
+    KEY("groups.stalled_after", CONF_DURATION, options.stalled_after_ms, "5m", 100,
+        UINT64_C(2592000000),
+        "A group is called stalled when its messages have waited this long without progress."),
+    KEY("groups.metrics", CONF_NUMBER, options.metrics_groups_max, "10000", 0, 1000000,
+        "Groups that get all their series in /metrics/detailed. Further groups appear only while "
+        "they are stalled or have dead letters."),
     KEY("limits.record_size", CONF_SIZE, options.limits.record_bytes_max, "1M", 1, MIB(32),
         "Largest record, encoded."),
     KEY("limits.batch_size", CONF_SIZE, options.limits.batch_bytes_max, "4M", 1, MIB(32),

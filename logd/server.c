@@ -90,6 +90,8 @@ void logd_options_default(struct logd_options *self)
         .catalog_wait_ms = LOGD_CATALOG_WAIT_MS,
         .return_ms = LOGD_RETURN_MS,
         .readers_max = 12000,
+        .stalled_after_ms = 300000,
+        .metrics_groups_max = 10000,
         .forget_ms = 1000,
         .save_ms = 1000,
         .checkpoint_ms = 30000,

@@ -22,8 +22,9 @@ static int list_groups(struct ctl *ctl)
 static int group_ls(struct ctl *ctl)
 {
     /* JSON calls the age lag_ms */
-    listing_set_form(
-        ctl, "stream group state lag:n oldest oldest=lag_ms in_flight:n dead:n members partition");
+    listing_set_form(ctl,
+                     "stream group state stalled:? lag:n oldest oldest=lag_ms in_flight:n dead:n "
+                     "members partition");
     return list_groups(ctl);
 }
 
@@ -42,7 +43,8 @@ const struct command group_commands[] = {
      .summary = "list groups and their lag",
      .help = "List the consumer groups of a stream, or of the namespace: their state, how many "
              "messages are not acknowledged (lag), the age of the oldest, dead letters and "
-             "members. A group without members is idle.",
+             "members. A group without members is idle. If messages have waited too long, "
+             "the column STALLED says why, and `group info` gives the remedy.",
      .what = "list groups",
      .more_options = listing_both_options,
      PARTITIONS(.runs_once = true),

@@ -311,6 +311,7 @@ static void put_item(struct output *out, const Railgun__ListItem *item)
     report_number_if(out, "lag", item->has_lag, item->lag);
     report_columns(out, &item->base, "url=push_url last_error=push_error");
     show_group_backlog(out, item);
+    show_group_stall(out, item);
 }
 
 static int push_ls(struct ctl *ctl)
@@ -320,8 +321,9 @@ static int push_ls(struct ctl *ctl)
         .counts = true,      WITH(pushes, true),
         WITH(details, true), .stream = borrowed(ctl->arguments[0]),
     };
-    listing_set_form(
-        ctl, "stream partition push state lag:n oldest oldest=lag_ms dead:n url last_error:?");
+    listing_set_form(ctl,
+                     "stream partition push state stalled:? lag:n oldest oldest=lag_ms dead:n url "
+                     "last_error:?");
     return ask_list(ctl, &request, "list pushes", put_item);
 }
 

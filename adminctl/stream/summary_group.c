@@ -5,6 +5,7 @@
 #include "common/show/changed.h"
 #include "common/show/info.h"
 #include "common/show/items.h"
+#include "common/show/stall.h"
 #include "common/show/words.h"
 #include "common/wire/client.view.h"
 
@@ -16,8 +17,10 @@
 enum { NAMED_MEMBERS_MAX = 3 };
 
 static const char FORM[] =
-    "stream group description:? state paused_by:? problems:? lag:n oldest:? "
-    "in_flight:n waiting=held_back:? dead:n floor members consumers:? owner:? "
+    "stream group description:? state stalled=why_stalled:? remedy:? paused_by:? problems:? "
+    "lag:n oldest:? "
+    "in_flight:n waiting=held_back:? dead:n floor kafka_offset:? members consumers:? "
+    "owner:? "
     "priorities:? rate:? settings:? differing:? "
     "locked:? partitions=by_partition";
 static const char SHOWN[] = " description gateway copied kept_while_delayed push.maker "
@@ -77,6 +80,14 @@ static void put_remarks(const struct ctl *ctl, struct output *out, const Railgun
     }
 }
 
+/* In JSON, the group's item has these sentences already. */
+static void put_stall(struct output *out, const Railgun__ListItem *item)
+{
+    if (!output_is_json(out)) {
+        show_stall(out, item->stall, item->name, item->group);
+    }
+}
+
 /* `listed` is NULL for a group that is only in memory. */
 static int put_one(struct ctl *ctl, struct output *out, const Railgun__ListItem *listed)
 {
@@ -99,10 +110,15 @@ static int put_one(struct ctl *ctl, struct output *out, const Railgun__ListItem 
     item.in_flight = info->in_flight;
     item.dead = info->dead;
     item.paused = info->paused != 0;
+    item.stall = info->stall;
     item.unavailable = 0;
     item.has_lag = item.has_dead = item.has_paused = true;
     foreign_show_item(out, &item);
     output_number(out, "floor", info->floor);
+    if (item.of_kafka) { /* Kafka counts from 0, and commits the next offset */
+        output_number(out, "kafka_offset", info->floor);
+    }
+    put_stall(out, &item);
     output_text(out, "owner", span_or_empty(info->n_members > 1 ? info->owner : NULL));
     put_consumers(out, info);
     put_remarks(ctl, out, info);
@@ -139,6 +155,7 @@ static int put_topic(struct ctl *ctl, struct output *out, const Railgun__ListIte
         }
     }
     foreign_show_item(out, item);
+    put_stall(out, item);
     LOCAL_MESSAGE(Railgun__DescribeOk, topic);
     int result = first != NULL && item->unavailable == 0
                      ? summary_describe_topic(ctl, out, item->group, &topic)

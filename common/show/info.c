@@ -7,6 +7,7 @@
 #include "common/show/copy.h"
 #include "common/show/fields.h"
 #include "common/show/original.h"
+#include "common/show/stall.h"
 #include "common/show/timers.h"
 #include "common/wire/settings.h"
 
@@ -334,6 +335,9 @@ static void put_members(struct output *out, const Railgun__GroupInfo *info)
         output_number(out, "member", member->member);
         put_text(out, "consumer", member->consumer);
         put_text(out, "address", member->address);
+        if (member->connection != NULL) {
+            output_json_text(out, "connection", span_of(member->connection));
+        }
         if (member->partitions != NULL) {
             output_text(out, "kafka_partitions", span_of(member->partitions));
         }
@@ -415,6 +419,7 @@ static void put_group(struct output *out, const Railgun__GroupInfo *info,
         out, "paused",
         span_of(info->paused ? info->pause_reason != NULL ? info->pause_reason : "yes" : "no"));
     output_boolean(out, "is_paused", info->paused);
+    show_stall(out, info->stall, info->stream, info->name);
     if (info->suspects != 0) {
         output_number(out, "suspects", info->suspects);
     }

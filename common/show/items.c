@@ -8,6 +8,7 @@
 #include "common/show/copy.h"
 #include "common/show/info.h"
 #include "common/show/original.h"
+#include "common/show/stall.h"
 #include "common/show/timers.h"
 #include "common/show/words.h"
 #include "common/wire/message.h"
@@ -257,6 +258,13 @@ void show_group_backlog(struct output *out, const Railgun__ListItem *item)
     put_number(out, "dead", item->has_dead, item->dead, "");
 }
 
+void show_group_stall(struct output *out, const Railgun__ListItem *item)
+{
+    if (item->has_lag || item->stall != NULL || !output_is_json(out)) { /* else it is unknown */
+        show_stall_briefly(out, item->stall, item->name, item->group);
+    }
+}
+
 void show_group_item(struct output *out, const Railgun__ListItem *item)
 {
     output_text(out, "stream", span_or_empty(item->name));
@@ -281,7 +289,15 @@ void show_group_item(struct output *out, const Railgun__ListItem *item)
         put_optional(out, "topic_lag", item->has_topic_lag, item->topic_lag, "");
     }
     put_json(out, "uncommitted", item->has_uncommitted, item->uncommitted);
+    if (!is_sum(item)) { /* a sum has these for each partition */
+        put_json(out, "floor", item->has_floor && item->uncommitted == 0, item->floor);
+        put_json(out, "end", item->has_next_offset, item->next_offset - 1);
+    }
+    if (item->owner != NULL) {
+        output_json_text(out, "member", span_of(item->owner));
+    }
     output_boolean(out, "is_of_kafka", item->of_kafka);
+    show_group_stall(out, item);
     put_place(out, item);
 }
 
@@ -304,6 +320,13 @@ static void put_group_part(struct output *out, const Railgun__ListItem *whole,
     put_number(out, "in_flight", part.has_lag, part.in_flight, "");
     put_number(out, "dead", part.has_dead, part.dead, "");
     output_text(out, "member", span_or_empty(part.owner));
+    if (part.stall != NULL) {
+        part.stall->has_partition = true;
+        part.stall->partition = part.partition;
+    }
+    part.name = whole->name;
+    part.group = whole->group;
+    show_group_stall(out, &part);
 }
 
 void show_item_parts(struct output *out, const Railgun__ListItem *item)

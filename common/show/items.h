@@ -11,6 +11,8 @@ void show_stream_item(struct output *out, const Railgun__ListItem *item);
 void show_group_item(struct output *out, const Railgun__ListItem *item);
 /* Only the age of its oldest message, and its dead letters. */
 void show_group_backlog(struct output *out, const Railgun__ListItem *item);
+/* Whether the group is stalled, and why (stall.h). */
+void show_group_stall(struct output *out, const Railgun__ListItem *item);
 /* Add the list "by_partition", if the item has parts. */
 void show_item_parts(struct output *out, const Railgun__ListItem *item);
 /* The same with a further column, unless `nodes` is empty. It has a line for each partition. */

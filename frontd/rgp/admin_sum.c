@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/show/fields.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -113,6 +114,12 @@ static void add_group(Railgun__GroupInfo *sum, const Railgun__GroupInfo *more, b
     if (more->paused) {
         sum->has_paused = sum->paused = true;
         sum->pause_reason = more->pause_reason;
+    }
+    if (more->stall != NULL && (sum->stall == NULL || more->stall->for_ms > sum->stall->for_ms)) {
+        struct span topic;
+        sum->stall = more->stall;
+        sum->stall->partition = (uint32_t) kafka_partition_of(span_or_empty(more->stream), &topic);
+        sum->stall->has_partition = true;
     }
     if (more->push_state != NULL &&
         (sum->push_state == NULL || strcmp(sum->push_state, "running") == 0)) {

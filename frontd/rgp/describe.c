@@ -24,6 +24,7 @@
 #include "frontd/rgp/describe_connections.h"
 #include "frontd/rgp/describe_exchange.h"
 #include "frontd/rgp/describe_node.h"
+#include "frontd/rgp/group_stall.h"
 #include "frontd/rgp/timers.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
@@ -45,6 +46,12 @@ static uint64_t fields_known(struct span kept)
 static void describe_send(struct request *request, uint32_t field, struct span numbers)
 {
     LOCAL_BUF(body);
+    LOCAL_BUF(named);
+    if (field == DESCRIBE_OK__GROUP && group_info_view(numbers).has_stall) {
+        group_stall_append_named(&named, numbers, GROUP_INFO__STALL, group_info_view(numbers).stall,
+                                 group_stall_find_owner(buf_span(&request->keep)));
+        numbers = buf_span(&named);
+    }
     size_t info = pb_begin(&body, field);
     size_t start = body.size;
     buf_append(&body, buf_span(&request->keep));

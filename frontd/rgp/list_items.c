@@ -150,9 +150,23 @@ void list_items_hidden_moves(const struct list_items *self)
 
 /* --- groups --- */
 
+enum { CLIENT_SIZE_MAX = 100 }; /* a client's name is repeated for each partition */
+
+/* If logd finds that Kafka's members stall the group, list_join names this RosterMember. */
+static void put_suspect(const struct list_items *self, struct span bytes)
+{
+    struct roster_member_view member = roster_member_view(bytes);
+    member.client.size = member.client.size <= CLIENT_SIZE_MAX ? member.client.size : 0;
+    if (bytes.size != 0 && self->list->details && self->list->counts) {
+        VIEW_WRITE(self->out, list_item,
+                   WITH_MESSAGE(stall, group_stall,
+                                WITH_MESSAGE(member, member_info, .consumer = member.client,
+                                             .address = member.host)));
+    }
+}
+
 static void put_owner(struct buf *out, struct span bytes)
 {
-    enum { CLIENT_SIZE_MAX = 100 }; /* it is repeated for each partition */
     struct roster_member_view member = roster_member_view(bytes);
     size_t owner = pb_begin(out, LIST_ITEM__OWNER);
     buf_append(out, member.client.size <= CLIENT_SIZE_MAX ? member.client : span_of("a client"));
@@ -183,8 +197,7 @@ put_group_parts(const struct list_items *self, const struct listed_topic *topic,
 {
     const struct catalog_group *first = NULL;
     bool counts_all = is_outgrown(self, topic, name);
-    struct span *owners = list_topics_owners(
-        topic, self->list->parts ? list_topics_roster(&self->topics, name) : NULL);
+    struct span *owners = list_topics_owners(topic, list_topics_roster(&self->topics, name));
     for (uint32_t i = 0; i < topic->count; i++) {
         const struct catalog_stream *stream = list_topics_partition(&self->topics, topic, i);
         if (is_hidden(self, stream)) {
@@ -200,7 +213,8 @@ put_group_parts(const struct list_items *self, const struct listed_topic *topic,
             pushes_append_item(self->topics.session->frontd, self->topics.namespace_, group,
                                self->out);
         }
-        if (owners[i].size != 0) {
+        put_suspect(self, owners[i]);
+        if (owners[i].size != 0 && self->list->parts) {
             put_owner(self->out, owners[i]);
         }
         ask(self, stream, group != NULL ? group->group_id : NO_GROUP);
@@ -227,6 +241,14 @@ void list_items_group(struct list_items *self, const struct catalog_stream *stre
                    WITH(created_us, group->created_us), .description = spec.description,
                    .copied = spec.copied);
         pushes_append_item(frontd, stream->namespace_, group, out);
+    }
+    if (self->list->details && topic->count == 1) {
+        struct span *owners = list_topics_owners(topic, list_topics_roster(&self->topics, name));
+        put_suspect(self, owners[0]);
+        if (owners[0].size != 0 && self->list->parts) {
+            put_owner(out, owners[0]);
+        }
+        mem_free(owners);
     }
     if (self->list->details) {
         VIEW_WRITE(out, list_item, .copy_of = stream_spec_view(stream->spec).copy_of,

@@ -8,6 +8,7 @@
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 
+#include "frontd/rgp/group_stall.h"
 #include "frontd/session/pushes.h"
 
 struct answers {
@@ -23,7 +24,11 @@ static void join_one(struct answers *answers, struct span own_bytes, struct buf 
     uint64_t members = own.members;
     uint32_t followers = 0;
     bool is_led = false;
-    buf_append(out, own_bytes);
+    if (own.has_stall) { /* it only names the Kafka member that would be at fault */
+        pb_append_without(out, own_bytes, LIST_ITEM__STALL);
+    } else {
+        buf_append(out, own_bytes);
+    }
     for (size_t i = 0; i < answers->count; i++) {
         struct span bytes;
         if (!view_next_bytes(&answers->items[i], &bytes) || bytes.size == 0) {
@@ -33,7 +38,8 @@ static void join_one(struct answers *answers, struct span own_bytes, struct buf 
         if (more.has_replicas_up && !more.has_next_offset) {
             followers++;
         } else {
-            buf_append(out, bytes);
+            group_stall_append_named(out, bytes, LIST_ITEM__STALL, more.stall,
+                                     group_stall_view(own.stall).member);
             members += more.members;
             is_led = true;
         }
@@ -171,6 +177,7 @@ static void join_topic(struct answers *answers, const struct list_item_view *own
     if (!own->has_partition) {
         sum.members += own->members;
         sum_write(&sum, out);
+        group_stall_sum(list_item_view(buf_span(&parts)).parts, out);
         differences_write(own, out);
         timers_sum_write(list_item_view(buf_span(&parts)).parts, out);
         buf_append(out, keeps_parts ? buf_span(&parts) : span_of(""));

@@ -11,6 +11,7 @@
 #include "common/wire/scan.h"
 
 #include "frontd/base/answer.h"
+#include "frontd/session/connection_id.h"
 #include "frontd/session/pushes.h"
 #include "frontd/stream/memory_group.h"
 #include "frontd/stream/spec_diff.h"
@@ -246,6 +247,7 @@ static void attach_encode(struct buf *out, struct channel *channel,
         .has_name = consume->has_consumer,
         .name = consume->consumer,
         WITH(address, span_of(channel->session->address_text)),
+        .connection = span_of(CONNECTION_ID(channel->session)),
         WITH(credit_messages, messages),
         WITH(credit_bytes, bytes),
         WITH(revision, catalog_revision(frontd->catalog)),

@@ -63,10 +63,12 @@ struct logd_options {
     uint64_t waiting_max;
     uint64_t parked_max; /* requests that wait for the catalogue */
     uint64_t park_ms;
-    uint64_t catalog_wait_ms; /* at the start, wait this long for the catalogue */
-    uint64_t readers_max;     /* reads that wait for records */
-    uint64_t return_ms;       /* how long a node must be up before its streams return to it */
-    uint64_t forget_ms;       /* a stream that has ended stays in memory at least this long */
+    uint64_t catalog_wait_ms;    /* at the start, wait this long for the catalogue */
+    uint64_t readers_max;        /* reads that wait for records */
+    uint64_t return_ms;          /* how long a node must be up before its streams return to it */
+    uint64_t forget_ms;          /* a stream that has ended stays in memory at least this long */
+    uint64_t stalled_after_ms;   /* see consumers/stall.h */
+    uint64_t metrics_groups_max; /* see detailed.c */
     uint64_t save_ms;
     uint64_t checkpoint_ms;
     uint64_t retention_ms;          /* between two checks of a stream's limits */

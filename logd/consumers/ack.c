@@ -256,7 +256,7 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     group_blame(member->hosted->group, (struct span){0}, (struct span){0});
     group_check_distance(member->hosted->group);
     groups_dead_check(self, member->hosted);
-    *self->count->acked += member->share.acked - acked;
+    stall_note_acked(member->hosted, member->share.acked - acked);
     member->hosted->acked_total += member->share.acked - acked;
     groups_touched(self, member->hosted);
     if (!message->is_request) {

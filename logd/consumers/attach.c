@@ -26,6 +26,7 @@ static struct attach *attach_new(struct groups *self, const struct bus_message *
         .ask = wish->ask,
         .name = mem_text(wish->ask.name.data, wish->ask.name.size),
         .address = mem_text(wish->ask.address.data, wish->ask.address.size),
+        .connection = mem_text(wish->ask.connection.data, wish->ask.connection.size),
         .start_given = wish->start.at != START_DEFAULT,
     };
     buf_append(&attach->spec, wish->ask.spec);
@@ -45,6 +46,7 @@ void attach_destroy(struct groups *self, struct attach **attach)
     buf_release(&(*attach)->control);
     MEM_FREE((*attach)->name);
     MEM_FREE((*attach)->address);
+    MEM_FREE((*attach)->connection);
     MEM_FREE(*attach);
 }
 
@@ -63,6 +65,9 @@ static struct member *attach_member(struct groups *self, struct attach *attach,
         member = member_new(self, hosted, span_of(attach->name));
     }
     member_link(member, attach->link, attach->ask.consumer, &attach->address);
+    mem_free(member->connection);
+    member->connection = attach->connection;
+    attach->connection = NULL;
     member->away.frontd = bus_link_epoch(attach->link);
     if (!*ret_is_kept || attach->ask.is_new_channel) {
         away_set_token(member, attach->ask.return_ms);

@@ -480,7 +480,7 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
         group_return(hosted->group, &member->share, &said) && may_go_on(member, comeback);
     group_blame(hosted->group, (struct span){0}, (struct span){0});
     said_release(&said);
-    *self->count->acked += member->share.acked - acked;
+    stall_note_acked(hosted, member->share.acked - acked);
     member->comes_back = false;
     member->knows_handover = false;
     if (!is_kept) {

@@ -25,6 +25,7 @@
 #include "logd/consumers/inactive.h"
 #include "logd/consumers/member.h"
 #include "logd/consumers/news.h"
+#include "logd/consumers/stall.h"
 #include "logd/consumers/start.h"
 #include "logd/stream/stream.h"
 
@@ -55,6 +56,7 @@ struct dead_progress {
     uint64_t dlq_log_group;
     struct retry retry;
     bool lacks_room; /* messages wait, and the last try has met a full disk */
+    int error;       /* of the last try */
 };
 
 /* See ahead.c. All zero: nothing is counted. */
@@ -89,6 +91,9 @@ struct hosted {
     uint64_t acked_total;  /* see ConsumeOk */
     uint64_t delivered_us; /* these two: see GroupCounts */
     uint64_t acked_us;
+    uint64_t acked_here;    /* messages that were acknowledged at this logd since its start */
+    uint32_t kafka_members; /* as a gateway has last told this logd */
+    struct stall_watch watch;
     bool is_in_memory;       /* exists only in memory: never proposed or saved */
     struct list resting;     /* member of groups.memory_groups while the group has no members */
     uint64_t rests_until_ms; /* when the group ends if it gets no member */
@@ -129,6 +134,7 @@ struct attach {
     struct buf spec;            /* the configuration in the entry */
     char *name;
     char *address;
+    char *connection;
     bool created;
     bool start_given;
     struct buf comeback_bytes;
@@ -353,6 +359,9 @@ uint64_t groups_hand_spent(struct groups *self, struct hosted *hosted);
 /* Append Deliver.remaining and .sequence to self->meta, if wanted. `next` follows the page. */
 void groups_append_remaining(struct groups *self, const struct group_page *page, uint64_t next);
 
+/* In describe.c: the time of the first record above `floor`; 0: unknown. `hosted` may be NULL. */
+uint64_t groups_oldest_ts_us(struct stream *stream, struct hosted *hosted, uint64_t floor);
+
 /* In ahead.c: at most so many records from `at` on match the group's filter. */
 uint64_t groups_count_ahead(struct groups *self, struct hosted *hosted, uint64_t at);
 
@@ -522,6 +531,9 @@ void groups_forget_unused(struct groups *self, uint64_t group_id);
 /* Get the filter of the next such group. Begin with *cursor 0. Returns false at the end. */
 bool groups_next_unused(const struct groups *self, size_t *cursor,
                         const struct key_filter **ret_filter);
+/* The watch and the filter of such a group. Returns NULL if the group is not one of them. */
+struct stall_watch *groups_unused_watch(const struct groups *self, uint64_t group_id,
+                                        const struct key_filter **ret_filter);
 void groups_release_unused(struct groups *self);
 /* All durable groups, also unused ones, by rising ID. One with the ID 0 follows. Free the array;
  * its spans are valid until a group changes. */

@@ -9,6 +9,7 @@
 #include "logd/consumers/fetches.h"
 #include "logd/consumers/push_report.h"
 #include "logd/stream/producer_txns.h"
+#include "logd/stream/removal.h"
 #include "logd/stream/repeats.h"
 
 /* A GroupControl, with what its nested messages mean. */
@@ -117,6 +118,10 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
     int error = has_floor ? control_seek(self, hosted, control) : 0;
     if (error != 0) {
         return error;
+    }
+    if (control->ask.keep_ms != 0 && group_floor(hosted->group) > before) { /* Kafka's commit */
+        stall_note_acked(hosted,
+                         removal_kept(self->stream, before + 1, group_floor(hosted->group) + 1));
     }
     LOCAL_BUF(note);
     pb_append_bytes(&note, GROUP_NOTE__TEXT, control->ask.note);

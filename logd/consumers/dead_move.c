@@ -338,6 +338,7 @@ static void move_failed(struct groups *groups, struct hosted *hosted, int error)
     group_block_dead(hosted->group, state->limits.dlq.is_on && !state->limits.dlq.park);
     agenda_add(groups, hosted);
     (*groups->count->dead_errors)++;
+    progress->error = error;
     progress->lacks_room = error == ERR_STORAGE_FULL && state->dead.dying.count != 0;
     if (!retry_later(&progress->retry, now_ms)) {
         return;
@@ -360,6 +361,7 @@ static void move_succeeded(struct groups *groups, struct hosted *hosted)
 {
     retry_reset(&hosted->progress.retry);
     hosted->progress.lacks_room = false;
+    hosted->progress.error = 0;
     group_block_dead(hosted->group, false);
     groups->flush_now = true;
     groups_touched(groups, hosted);

@@ -1,10 +1,11 @@
-/* groups_describe: reports a group's numbers, members and pending messages. Changes nothing. */
+/* groups_describe: reports a group's numbers, members and pending messages. Changes no group. */
 
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/group/removed.h"
 #include "logd/readers/info.h"
+#include "logd/stream/lead.h"
 #include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 
@@ -47,6 +48,7 @@ static void info_append_members(struct groups *self, const struct group *group)
                 WITH(credit_bytes, share->credit_bytes > 0 ? (uint64_t) share->credit_bytes : 0),
                 WITH(delivered, share->delivered), WITH(acked, share->acked),
                 WITH(address, span_of(member->address)),
+                .connection = span_or_empty(member->connection),
                 .active = group_member_is_active(group, share) || member->role.is_active,
                 .passive = member->role.is_passive, .priority = share->standing.priority,
                 .draining = share->is_draining));
@@ -75,8 +77,7 @@ static uint64_t unused_lag(const struct groups *self)
     return removal_kept(self->stream, 0, stream_stable_offset(self->stream));
 }
 
-/* The time of the oldest record that a group with a lag has not acknowledged; 0: unknown. */
-static uint64_t oldest_ts_us(struct stream *stream, struct hosted *hosted, uint64_t floor)
+uint64_t groups_oldest_ts_us(struct stream *stream, struct hosted *hosted, uint64_t floor)
 {
     uint64_t first = stream_first_offset(stream);
     uint64_t oldest = offset_set_skip(removal_hidden(stream), max_u64(floor + 1, first));
@@ -93,6 +94,19 @@ static uint64_t oldest_ts_us(struct stream *stream, struct hosted *hosted, uint6
     return hosted->oldest_ts_us;
 }
 
+/* Append a GroupStall as the field `number`. `hosted` is NULL for a group without a position. */
+static void append_stall(const struct groups *self, uint64_t group_id, struct hosted *hosted,
+                         uint64_t lag, uint32_t number, struct buf *out)
+{
+    struct stall stall = hosted != NULL ? stall_of(hosted, lag) : stall_of_unused(self, group_id);
+    stall_append(&stall, number, out);
+}
+
+static bool is_of_kafka(const struct hosted *hosted)
+{
+    return hosted != NULL && group_note_view(group_note(hosted->group)).has_text;
+}
+
 void groups_append_counts(const struct groups *self, uint64_t group_id, bool with_details,
                           struct buf *item)
 {
@@ -102,7 +116,7 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, bool wit
         numbers = group_numbers(hosted->group);
     }
     uint64_t lag = hosted != NULL ? group_lag(self, hosted, &numbers) : unused_lag(self);
-    uint64_t ts_us = lag != 0 ? oldest_ts_us(self->stream, hosted, numbers.floor) : 0;
+    uint64_t ts_us = lag != 0 ? groups_oldest_ts_us(self->stream, hosted, numbers.floor) : 0;
     uint64_t gaps = hosted != NULL ? group_replicated(hosted->group)->gap_records : 0;
     uint64_t done = numbers.floor + numbers.acked_above;
     pb_append_varint(item, LIST_ITEM__LAG, lag);
@@ -123,22 +137,42 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, bool wit
             item, list_item, WITH(floor, numbers.floor),
             WITH(paused, hosted != NULL && group_pause_reason(hosted->group) != 0),
             WITH(dead, hosted != NULL ? group_replicated(hosted->group)->dead.dead.total : 0),
-            .of_kafka = hosted != NULL && group_note_view(group_note(hosted->group)).has_text);
+            .of_kafka = is_of_kafka(hosted));
+        append_stall(self, group_id, hosted, lag, LIST_ITEM__STALL, item);
     }
+}
+
+static struct groups_item item_of(const struct groups *self, uint64_t group_id)
+{
+    struct hosted *hosted = groups_find(self, group_id);
+    struct groups_item item = {.lag = unused_lag(self), .is_of_kafka = is_of_kafka(hosted)};
+    struct group_numbers numbers = {0};
+    if (hosted != NULL) {
+        numbers = group_numbers(hosted->group);
+        item.lag = group_lag(self, hosted, &numbers);
+        item.in_flight = numbers.in_flight;
+        item.dead = group_replicated(hosted->group)->dead.dead.total;
+        item.members = group_member_count(hosted->group) + hosted->kafka_members;
+        item.acked = hosted->acked_here;
+    }
+    if (stream_leads(self->stream)) {
+        uint64_t ts_us =
+            item.lag != 0 ? groups_oldest_ts_us(self->stream, hosted, numbers.floor) : 0;
+        item.lag_ms = ts_us != 0 ? stream_age_us(self->stream, ts_us) / 1000 : 0;
+        item.stall_cause =
+            (hosted != NULL ? stall_of(hosted, item.lag) : stall_of_unused(self, group_id)).cause;
+    }
+    return item;
 }
 
 void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
 {
-    HASH64_EACH (const struct hosted, hosted, self->hosted) {
-        const struct group_state *state = group_replicated(hosted->group);
-        if (!hosted->is_in_memory) {
-            struct group_numbers numbers = group_numbers(hosted->group);
-            visit(ud, state->name,
-                  &(struct groups_item){.lag = group_lag(self, hosted, &numbers),
-                                        .in_flight = numbers.in_flight,
-                                        .dead = state->dead.dead.total});
-        }
+    struct known_group *all = groups_known(self);
+    for (const struct known_group *group = all; group->id != 0; group++) {
+        struct groups_item item = item_of(self, group->id);
+        visit(ud, group->name, &item);
     }
+    mem_free(all);
 }
 
 /* `settled`: the floor minus gap_records. The removal of records does not change that. */
@@ -219,6 +253,8 @@ void groups_handle_info(const struct request *request)
         pb_append_varint(&self->meta, GROUP_INFO__LAG, unused_lag(self));
     }
     const struct log_group_ref_view *ref = request->fields;
+    append_stall(self, ref->group_id, hosted, group_info_view(buf_span(&self->meta)).lag,
+                 GROUP_INFO__STALL, &self->meta);
     VIEW_WRITE(&self->meta, group_info,
                .position_pending = producer_txns_has_position(self->stream, ref->group_id));
     queue_append_counts(self, ref->group_id, GROUP_INFO__QUEUE, &self->meta);

@@ -301,6 +301,7 @@ void groups_touched(struct groups *self, struct hosted *hosted)
     groups_check_one(self, hosted);
     agenda_add(self, hosted);
     groups_note_deserted(self, hosted);
+    stall_note_change(hosted);
     self->deliver_more = true;
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
@@ -317,6 +318,8 @@ struct hosted *groups_host(struct groups *groups, struct group_state *state)
     struct hosted *self = MEM_NEW(struct hosted);
     self->groups = groups;
     self->group = group_new(state);
+    self->watch = stall_watch_begin(groups);
+    stall_note_change(self);
     list_init(&self->active);
     list_init(&self->changed);
     list_init(&self->unsaved);

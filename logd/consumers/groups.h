@@ -180,14 +180,19 @@ void groups_handle_control(const struct request *request);
 void groups_handle_settle(const struct request *request);
 void groups_handle_read_state(const struct request *request);
 
-/* The numbers of one group. groups_list visits the groups that have a position here, but not those
- * that exist only in memory. */
+/* The numbers of one group. groups_list visits the durable groups, with or without a position. */
 struct groups_item {
     uint64_t lag; /* number of messages that are not acknowledged */
     uint64_t in_flight;
     uint64_t dead; /* messages in the dead-letter stream, neither replayed nor dropped */
+    bool is_of_kafka;
+    /* Only the leader knows the rest. */
+    uint64_t lag_ms;
+    uint64_t members;
+    uint64_t acked;          /* at this logd, since its start */
+    const char *stall_cause; /* as in GroupStall; NULL: the group is not stalled */
 };
-typedef void groups_list_fn(void *ud, const char *name, const struct groups_item *item);
+typedef void groups_list_fn(void *ud, struct span name, const struct groups_item *item);
 void groups_list(const struct groups *self, groups_list_fn *visit, void *ud);
 
 /* --- one consumer --- */

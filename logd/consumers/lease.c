@@ -219,7 +219,7 @@ static int receipt_settle(struct member *member, const Railgun__Settle *settle, 
     group_blame(group, span_or_empty(settle->reason), span_of(member->name));
     if (settle->op == RAILGUN__SETTLE__OP__ACK) {
         group_handle_range(group, &member->share, GROUP_ACK, offset, offset, &self->results);
-        *self->count->acked += held - ranges_total(member->share.held);
+        stall_note_acked(member->hosted, held - ranges_total(member->share.held));
     } else if (settle->op == RAILGUN__SETTLE__OP__NACK) {
         group_handle_nack(group, &member->share, &nack, offset, offset, &self->results);
         *self->count->nacked += held - ranges_total(member->share.held);

@@ -155,6 +155,7 @@ void member_destroy(struct member **self, bool is_lost)
     MEM_FREE(member->owed);
     MEM_FREE(member->name);
     MEM_FREE(member->address);
+    MEM_FREE(member->connection);
     MEM_FREE(*self);
 }
 

@@ -41,8 +41,9 @@ struct member {
     struct away away;
     struct queue_role role;
     struct member_key key;
-    char *name;    /* the consumer's name, for people; may be empty */
-    char *address; /* address of the consumer, for people; may be empty */
+    char *name;       /* the consumer's name, for people; may be empty */
+    char *address;    /* address of the consumer, for people; may be empty */
+    char *connection; /* as in MemberInfo; may be NULL or empty */
     /* events that the link has not accepted yet, oldest first; nothing else is sent to the member
      * before them */
     struct told *owed;

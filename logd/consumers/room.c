@@ -84,6 +84,9 @@ bool groups_hear_gateway(struct groups *self, const struct log_group_control_vie
     if (has_members) {
         inactive_use(self, told->group_id);
     }
+    if (hosted != NULL) {
+        hosted->kafka_members = told->members;
+    }
     if (hosted == NULL || groups_why_closed(self, hosted, span_of("")) != NULL) {
         return true;
     }

@@ -14,6 +14,7 @@ struct unused {
     struct buf state; /* an encoded GroupState without a position */
     struct key_filter *filter;
     uint64_t created_us; /* 0: unknown */
+    struct stall_watch watch;
 };
 
 bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name, struct span spec)
@@ -31,7 +32,8 @@ bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name
     bool is_changed = unused != NULL;
     groups_forget_unused(self, group_id);
     unused = MEM_NEW(struct unused);
-    *unused = (struct unused){group_id, state, key_filter_new(group_spec_view(spec).filter), 0};
+    *unused = (struct unused){group_id, state, key_filter_new(group_spec_view(spec).filter), 0,
+                              stall_watch_begin(self)};
     (void) hash64_put(self->unused, group_id, unused); /* cannot fail: the id is not in the table */
     (is_changed ? inactive_use : inactive_watch)(self, group_id);
     return true;
@@ -138,6 +140,14 @@ bool groups_next_unused(const struct groups *self, size_t *cursor,
         }
     }
     return false;
+}
+
+struct stall_watch *groups_unused_watch(const struct groups *self, uint64_t group_id,
+                                        const struct key_filter **ret_filter)
+{
+    struct unused *unused = self->unused != NULL ? hash64_get(self->unused, group_id) : NULL;
+    *ret_filter = unused != NULL ? unused->filter : NULL;
+    return unused != NULL ? &unused->watch : NULL;
 }
 
 struct known_group groups_known_one(const struct groups *self, uint64_t group_id)

@@ -157,7 +157,7 @@ static int propose_rest(struct groups *groups, const struct outbox_target *targe
     }
     groups_tick(groups, hosted);
     VIEW_EACH (offset_range, range, inputs.acked) {
-        *groups->count->acked += group_txn_take_from_any(hosted->group, range.first, range.last);
+        stall_note_acked(hosted, group_txn_take_from_any(hosted->group, range.first, range.last));
         keep_note_inputs(groups->stream, inputs.group_id, range.first, range.last);
     }
     groups_after_txn(groups, hosted, *ret_index);

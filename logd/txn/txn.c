@@ -412,7 +412,7 @@ static void proposed(struct attempt *self, uint64_t index)
     for (size_t i = 0; i < self->claim_count; i++) {
         const struct claim *claim = &self->claims[i];
         group_txn_take(hosted->group, &claim->member->share, claim->first, claim->last);
-        *groups->count->acked += claim->last - claim->first + 1;
+        stall_note_acked(hosted, claim->last - claim->first + 1);
         if (self->txn.output_count != 0) {
             keep_note_inputs(groups->stream, group_replicated(hosted->group)->id, claim->first,
                              claim->last);

@@ -5,11 +5,13 @@
 #include "common/access/users.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
 #include "common/wire/catalog.view.h"
 
+#include "frontd/rgp/handle.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -22,6 +24,7 @@ enum {
     HURRY = 16,      /* so much shorter is the pause while groups come and go */
     ALL_MS = 600000, /* between two walks that name all groups */
     ALL_PER_RETENTION = 16,
+    MEMBERS_MS = 5000, /* between two walks that name the groups which this node coordinates */
 };
 
 struct kafka_room {
@@ -33,11 +36,14 @@ struct kafka_room {
     uint64_t all_ms;   /* when the last walk began that has named all groups */
     uint64_t retry_ms; /* so long after that, it is repeated if it has failed */
     uint64_t hurries_until_ms;
+    uint64_t members_ms; /* when the last walk began that has named this node's groups */
     bool names_all;
+    bool names_own;
     bool has_failed;
     struct hash64 *visited; /* by the hash of its path: a group that had members before this walk */
     struct hash64 *visited_next;
-    struct hash64 *used; /* by the hash of a namespace: its groups when the walk began */
+    struct hash64 *used;    /* by the hash of a namespace: its groups when the walk began */
+    struct hash64 *members; /* by the hash of a group and a topic: 1 + its members in this walk */
 };
 
 static bool is_short(uint64_t count, uint64_t limit)
@@ -73,6 +79,23 @@ static bool is_plain(const struct catalog_group *group)
     return group->version == 1 && catalog_group_view(group->message).locked.count == 0;
 }
 
+/* How many members of the group read the stream's topic? logd needs the number for its metrics, and
+ * to say why a group is stalled. */
+static uint32_t count_members(struct kafka_room *self, const struct catalog_stream *stream,
+                              const struct catalog_group *group, struct span path)
+{
+    struct span topic;
+    (void) kafka_partition_in(stream->name, stream->spec, &topic); /* all partitions are alike */
+    uint64_t key = hash_bytes(topic, hash_bytes(path, 0));
+    uintptr_t known = (uintptr_t) hash64_get(self->members, key);
+    if (known == 0) {
+        known = 1 + describe_kafka_members(self->frontd, stream->namespace_, stream->name,
+                                           group->name, NULL);
+        (void) hash64_put(self->members, key, (void *) known); /* the key is new */
+    }
+    return (uint32_t) (known - 1);
+}
+
 static void visit(struct kafka_room *self, const struct catalog_stream *stream,
                   const struct catalog_group *group)
 {
@@ -80,12 +103,14 @@ static void visit(struct kafka_room *self, const struct catalog_stream *stream,
     uint8_t room[NAME_PATH_SIZE_MAX];
     struct span path = name_path(stream->namespace_, group->name, room);
     uint64_t retention_ms = frontd->settings->kafka_offsets_ms;
+    const struct roster *roster = hash_get(catalog_rosters(frontd->catalog)->by_key, path);
     uint32_t says = 0;
     if (hash64_get(self->visited, hash_bytes(path, 0)) != NULL ||
         hash64_get(self->visited_next, hash_bytes(path, 0)) != NULL) {
         says = RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS;
-    } else if (roster_has_members(hash_get(catalog_rosters(frontd->catalog)->by_key, path))) {
-        says = self->names_all ? RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS : 0;
+    } else if (roster_has_members(roster)) {
+        bool is_named = self->names_all || (self->names_own && roster->node == frontd->node);
+        says = is_named ? RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS : 0;
     } else if (lacks_room(self, stream) && is_plain(group)) {
         says = RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO;
     } else if (self->names_all && retention_ms != 0 && is_plain(group)) {
@@ -98,7 +123,9 @@ static void visit(struct kafka_room *self, const struct catalog_stream *stream,
     struct request *request = frontd_request_new(frontd, on_answer);
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, log_group_control, WITH(group_id, group->group_id), WITH(kafka, says),
-               .retention_ms = retention_ms);
+               .retention_ms = retention_ms,
+               .members =
+                   roster_has_members(roster) ? count_members(self, stream, group, path) : 0);
     to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, stream,
                 buf_span(&meta), 0);
     self->asks++;
@@ -117,6 +144,11 @@ static void choose_groups(struct kafka_room *self)
         self->all_ms = now_ms;
         self->has_failed = false;
     }
+    self->names_own = now_ms - self->members_ms >= MEMBERS_MS &&
+                      hash_count(catalog_rosters(self->frontd->catalog)->by_key) != 0;
+    self->members_ms = self->names_own ? now_ms : self->members_ms;
+    hash64_destroy(&self->members);
+    self->members = hash64_new();
     hash64_destroy(&self->visited);
     self->visited = self->visited_next;
     self->visited_next = hash64_new();
@@ -136,7 +168,7 @@ static bool begin_walk(struct kafka_room *self)
     const struct catalog *catalog = self->frontd->catalog;
     const struct catalog_stream *stream;
     choose_groups(self);
-    bool is_needed = self->names_all || hash64_count(self->visited) != 0;
+    bool is_needed = self->names_all || self->names_own || hash64_count(self->visited) != 0;
     hash64_destroy(&self->used);
     self->used = hash64_new();
     for (size_t at = 0; (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
@@ -185,6 +217,7 @@ static void room_end(void *ud)
 {
     struct kafka_room *self = ud;
     hash64_destroy(&self->used);
+    hash64_destroy(&self->members);
     hash64_destroy(&self->visited);
     hash64_destroy(&self->visited_next);
     self->frontd->kafka_room = NULL;

@@ -1,5 +1,6 @@
 /* room: tells logd which Kafka groups have members and which are empty, and whether room for groups
- * is short. logd decides which expire: logd/consumers/room.c has the rule.
+ * is short. logd decides which expire: logd/consumers/room.c has the rule. Every few seconds, a
+ * coordinator also tells logd how many members its groups have.
  *
  * Room is short from nine tenths of a limit on: that of a stream, of the cluster, or of a quota.
  * Every gateway does the same, since the catalogue shows the members of all groups. */

@@ -1,0 +1,330 @@
+/* stall: see the header. Must never call a group stalled whose messages only wait for their due
+ * time, or do not match its filter. Reads at most one small page for each question. */
+#include "logd/consumers/stall.h"
+
+#include "logd/consumers/body.h"
+#include "logd/consumers/push_report.h"
+#include "logd/stream/body.h"
+#include "logd/stream/pick.h"
+#include "logd/stream/removal.h"
+
+enum {
+    SEARCH_RECORDS = 4096, /* that one question may compare with a filter */
+    SEARCH_BYTES = 64 << 10,
+    REPEATED_FAILURES = 2, /* after so many failures, a message counts as being retried */
+};
+
+/* --- progress --- */
+
+struct stall_watch stall_watch_begin(const struct groups *self)
+{
+    return (struct stall_watch){.floor_ms = groups_now_ms(self),
+                                .progress_ms = groups_now_ms(self)};
+}
+
+static void note_progress(struct hosted *hosted)
+{
+    hosted->watch.progress_ms = groups_now_ms(hosted->groups);
+    hosted->watch.gap_records = group_replicated(hosted->group)->gap_records;
+}
+
+void stall_note_change(struct hosted *hosted)
+{
+    struct stall_watch *watch = &hosted->watch;
+    uint64_t settled = group_floor(hosted->group) - group_replicated(hosted->group)->gap_records;
+    if (settled != watch->settled) {
+        watch->settled = settled;
+        watch->floor_ms = groups_now_ms(hosted->groups);
+        watch->searched = 0; /* this may have been a seek */
+        note_progress(hosted);
+    }
+}
+
+void stall_note_acked(struct hosted *hosted, uint64_t count)
+{
+    *hosted->groups->count->acked += count;
+    hosted->acked_here += count;
+    if (count != 0) {
+        note_progress(hosted);
+    }
+}
+
+/* --- how long messages have waited --- */
+
+static uint64_t limit_ms(const struct groups *self)
+{
+    return stream_logd(self->stream)->options.stalled_after_ms;
+}
+
+/* The time since `at_ms`, as far as this leader has seen it. */
+static uint64_t passed_ms(const struct groups *self, uint64_t at_ms)
+{
+    uint64_t now_ms = groups_now_ms(self);
+    return now_ms - min_u64(now_ms, max_u64(at_ms, self->stream->leads_since_ms));
+}
+
+/* The first offset from `at` on that has a record. */
+static uint64_t kept_from(const struct groups *self, uint64_t at)
+{
+    return offset_set_skip(removal_hidden(self->stream),
+                           max_u64(at, stream_first_offset(self->stream)));
+}
+
+/* Return the first record from `at` on that the filter matches; 0: none was found so far. The next
+ * call continues the search. */
+static uint64_t find_match(const struct groups *self, struct stall_watch *watch,
+                           const struct key_filter *filter, uint64_t at)
+{
+    struct stream_page page = {0};
+    uint64_t end = stream_stable_offset(self->stream);
+    uint64_t unread_last = 0;
+    uint64_t found = 0;
+    watch->searched = kept_from(self, max_u64(at, watch->searched));
+    if (watch->searched >= end) {
+        return 0;
+    }
+    int error = stream_read(self->stream, watch->searched, SEARCH_RECORDS, SEARCH_BYTES, &page,
+                            &unread_last);
+    if (error != 0) {
+        watch->searched = max_u64(watch->searched, unread_last + 1);
+        return 0;
+    }
+    struct page_walk walk = page_walk_begin(&page);
+    while (found == 0 && page_walk_next(&walk) && walk.offset < end) {
+        found = key_filter_matches(filter, walk.key) ? walk.offset : 0;
+        watch->searched = walk.offset + (found == 0);
+    }
+    stream_page_release(&page);
+    return found;
+}
+
+/* Return the first record from `at` on that a group with these settings wants; 0: there is none. */
+static uint64_t first_wanted(const struct groups *self, struct stall_watch *watch, struct span spec,
+                             const struct key_filter *filter, uint64_t at)
+{
+    if (filter == NULL) {
+        return kept_from(self, at) < stream_stable_offset(self->stream) ? kept_from(self, at) : 0;
+    }
+    uint64_t hash = hash_bytes(spec, 0);
+    watch->searched = hash == watch->filter_hash ? watch->searched : 0;
+    watch->filter_hash = hash;
+    return find_match(self, watch, filter, at);
+}
+
+/* How long has the record waited during the group's last `idle_ms` without progress? If its time
+ * cannot be read, it is old. */
+static uint64_t waited_ms(const struct groups *self, struct hosted *hosted, uint64_t offset,
+                          uint64_t idle_ms)
+{
+    uint64_t ts_us = groups_oldest_ts_us(self->stream, hosted, offset - 1);
+    return ts_us != 0 ? min_u64(idle_ms, stream_age_us(self->stream, ts_us) / 1000) : idle_ms;
+}
+
+/* --- the causes --- */
+
+/* Find the lowest message that a member holds. `for_ms` says for how long. */
+static struct stall find_holder(const struct hosted *hosted)
+{
+    struct stall found = {0};
+    MEMBER_EACH (hosted->group, share) {
+        struct range held;
+        if (group_member_in_flight(share) != 0 && ranges_lowest(share->held, &held) &&
+            (found.member == NULL || held.first < found.offset)) {
+            found = (struct stall){.member = member_of(share),
+                                   .offset = held.first,
+                                   .for_ms = passed_ms(hosted->groups, held.value)};
+        }
+    }
+    return found;
+}
+
+/* Do dead letters or the outputs of transactions wait for their target? */
+static bool find_target(struct hosted *hosted, struct stall *stall)
+{
+    if (hosted->progress.error != 0 && group_dying_count(hosted->group) != 0) {
+        struct span spec = buf_span(&group_replicated(hosted->group)->spec);
+        bool is_missing =
+            hosted->progress.error == ERR_NOT_FOUND || hosted->progress.error == ERR_STREAM_DELETED;
+        stall->cause = is_missing ? "target_missing" : "target_full";
+        stall->target = dlq_spec_view(group_spec_view(spec).dlq).stream;
+        stall->offset = group_dying_lowest(hosted->group);
+    } else if (deaths_hold_up(hosted->group) ||
+               (queue_of_group(hosted) != NULL && queue_letters(hosted->groups).count != 0)) {
+        stall->cause = "target_full";
+    }
+    return stall->cause != NULL;
+}
+
+/* Does this message come again and again, because it fails or misses its deadline? */
+static bool is_retried(struct hosted *hosted, uint64_t offset, bool is_held)
+{
+    struct group_again again = {0};
+    uint64_t last;
+    if (group_replicated(hosted->group)->limits.is_push) {
+        return push_report_view(push_report_of(hosted->group)).failing;
+    }
+    if (group_member_count(hosted->group) == 0 ||
+        group_tries_of(hosted->group, offset, offset, &again, 1, &last) == 0) {
+        return false;
+    }
+    bool has_deadline = is_held && group_replicated(hosted->group)->limits.ack_wait_ms != 0;
+    return (has_deadline ? again.tries.attempt - 1 : again.tries.failed) >= REPEATED_FAILURES;
+}
+
+/* Find a member that could take messages. If one of them asks for some, or if there is none, the
+ * result is NULL. */
+static const struct member *find_idler(const struct hosted *hosted, bool *ret_has_consumer)
+{
+    const struct member *idler = NULL;
+    *ret_has_consumer = false;
+    MEMBER_EACH (hosted->group, share) {
+        const struct member *member = member_of(share);
+        bool stands_by =
+            share->stands_by || (group_replicated(hosted->group)->limits.is_exclusive &&
+                                 !group_member_is_active(hosted->group, share));
+        if (member->role.is_passive || stands_by) {
+            continue;
+        }
+        *ret_has_consumer = true;
+        if (share->credit_messages != 0 && !share->is_blocked) {
+            return NULL;
+        }
+        idler = member;
+    }
+    return idler;
+}
+
+/* Return the oldest message that could be delivered now; 0: there is none. */
+static uint64_t first_waiting(struct hosted *hosted, const struct group_numbers *numbers)
+{
+    const struct groups *self = hosted->groups;
+    const struct group_state *state = group_replicated(hosted->group);
+    bool is_due = numbers->next_due_ms != 0 && numbers->next_due_ms <= stream_wait_ms(self->stream);
+    if (numbers->ready != 0 || is_due) {
+        return kept_from(self, numbers->floor + 1);
+    }
+    return first_wanted(self, &hosted->watch, buf_span(&state->spec), state->filter,
+                        numbers->cursor);
+}
+
+/* Why does nobody get the waiting messages? Leaves the cause NULL if a member asks for them: then
+ * only the group's own limits delay them. */
+static void blame_waiting(const struct hosted *hosted, struct stall *stall)
+{
+    bool has_consumer;
+    stall->member = find_idler(hosted, &has_consumer);
+    if (!has_consumer) {
+        stall->cause = hosted->kafka_members != 0 ? "no_commit" : "no_member";
+    } else if (stall->member != NULL) {
+        stall->cause = "not_reading";
+    }
+}
+
+/* Judge a group that has finished nothing for `idle_ms`. `held` is from find_holder. */
+static struct stall judge_idle(struct hosted *hosted, const struct group_numbers *numbers,
+                               struct stall held, uint64_t idle_ms)
+{
+    const struct groups *self = hosted->groups;
+    struct stall stall = {.for_ms = idle_ms};
+    uint64_t oldest = held.member != NULL ? held.offset : kept_from(self, numbers->floor + 1);
+    bool is_paused = group_is_paused(hosted->group);
+    bool has_begun = numbers->in_flight + numbers->ready + numbers->delayed != 0;
+    if (has_begun && (is_paused || is_retried(hosted, oldest, held.member != NULL))) {
+        stall.cause = is_paused ? "paused" : "retrying";
+        bool is_push = group_replicated(hosted->group)->limits.is_push; /* its member is pushd */
+        stall.member = is_paused || is_push ? NULL : held.member;
+        stall.offset = oldest;
+    } else if (held.member != NULL) {
+        held.cause = "member_holds";
+        return held;
+    } else {
+        stall.offset = first_waiting(hosted, numbers);
+        if (stall.offset == 0) {
+            return (struct stall){0};
+        }
+        if (is_paused) {
+            stall.cause = "paused";
+        } else {
+            blame_waiting(hosted, &stall);
+        }
+    }
+    /* If retention has removed older messages meanwhile, they have waited, too. */
+    if (stall.cause != NULL &&
+        group_replicated(hosted->group)->gap_records == hosted->watch.gap_records) {
+        stall.for_ms = waited_ms(self, hosted, stall.offset, idle_ms);
+    }
+    return stall;
+}
+
+/* Consumers cannot work on a copy, on a frozen stream, or during the hold of a recovery. */
+static bool is_judged(const struct groups *self, const struct hosted *hosted, struct span spec)
+{
+    return stream_leads(self->stream) && !stream_is_on_hold(self->stream) &&
+           groups_why_closed(self, hosted, spec) == NULL;
+}
+
+static struct stall if_long(const struct groups *self, struct stall stall)
+{
+    return stall.cause != NULL && stall.for_ms >= limit_ms(self) ? stall : (struct stall){0};
+}
+
+struct stall stall_of(struct hosted *hosted, uint64_t lag)
+{
+    const struct groups *self = hosted->groups;
+    uint64_t idle_ms = passed_ms(self, hosted->watch.progress_ms);
+    uint64_t still_ms = passed_ms(self, hosted->watch.floor_ms);
+    struct stall stall = {.for_ms = idle_ms};
+    if (still_ms < limit_ms(self) || !is_judged(self, hosted, span_of(""))) {
+        return (struct stall){0};
+    }
+    if (idle_ms >= limit_ms(self) && find_target(hosted, &stall)) {
+        return stall;
+    }
+    if (lag == 0) {
+        return (struct stall){0};
+    }
+    struct group_numbers numbers = group_numbers(hosted->group);
+    struct stall held = find_holder(hosted);
+    if (idle_ms >= limit_ms(self)) {
+        return if_long(self, judge_idle(hosted, &numbers, held, idle_ms));
+    }
+    /* Other messages are finished, so only the oldest one can be stuck. */
+    held.cause = held.offset == kept_from(self, numbers.floor + 1) ? "member_holds" : NULL;
+    return if_long(self, held);
+}
+
+struct stall stall_of_unused(const struct groups *self, uint64_t group_id)
+{
+    const struct key_filter *filter;
+    struct stall_watch *watch = groups_unused_watch(self, group_id, &filter);
+    struct span spec = groups_known_one(self, group_id).spec;
+    uint64_t idle_ms = watch != NULL ? passed_ms(self, watch->progress_ms) : 0;
+    if (watch == NULL || idle_ms < limit_ms(self) || !is_judged(self, NULL, spec)) {
+        return (struct stall){0};
+    }
+    struct stall stall = {.offset = first_wanted(self, watch, spec, filter, 1)};
+    if (stall.offset != 0) {
+        stall.cause = "no_member";
+        stall.for_ms = waited_ms(self, NULL, stall.offset, idle_ms);
+    }
+    return if_long(self, stall);
+}
+
+void stall_append(const struct stall *stall, uint32_t number, struct buf *out)
+{
+    const struct member *member = stall->member;
+    if (stall->cause == NULL) {
+        return;
+    }
+    size_t field = pb_begin(out, number);
+    VIEW_WRITE(out, group_stall, .cause = span_of(stall->cause), WITH(for_ms, stall->for_ms),
+               .offset = stall->offset, .target = stall->target);
+    if (member != NULL) {
+        VIEW_WRITE(out, group_stall,
+                   WITH_MESSAGE(member, member_info, WITH(member, member->share.number),
+                                .consumer = span_of(member->name),
+                                .address = span_of(member->address),
+                                .connection = span_or_empty(member->connection)));
+    }
+    pb_end(out, field);
+}
