@@ -9,6 +9,14 @@ groups:
         annotations:
           summary: "The daemon at {{ $labels.instance }} does not answer"
 
+      # A node need not have a gateway, so only one that has answered in the last day counts.
+      - alert: RailgunGatewayDown
+        expr: up{job="railgun-gateway"} == 0 and max_over_time(up{job="railgun-gateway"}[1d]) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The gateway at {{ $labels.instance }} does not answer"
+
       - alert: RailgunDetailsMissing
         expr: up{job="railgun-detailed"} == 0 and on (instance) up{job="railgun"} == 1
         for: 5m
@@ -192,6 +200,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} of stream {{ $labels.stream }} does not catch up"
+
+      # logd decides this, after groups.stalled_after. The partitions of a topic give one alert.
+      - alert: RailgunGroupStalled
+        expr: >
+          max by (stream, group, cause) (label_replace(
+          railgun_group_stalled == 1, "stream", "$1", "stream", "(.*)[.]_p[0-9]+"))
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} of stream {{ $labels.stream }} is stalled: {{ $labels.cause }}"
 
       - alert: RailgunRecordsMissed
         expr: increase(railgun_group_gap_records_total[15m]) > 0

@@ -1,8 +1,7 @@
 # A configuration of Prometheus for one node, with its default ports:
 #     prometheus --config.file=prometheus.yml
-# Into an existing configuration, copy both jobs with their names: alerts.yml and grafana.json use
-# them. Add the addresses of further daemons and nodes to the targets. The gateway for NATS, Kafka
-# and AMQP clients has the port 8620.
+# Into an existing configuration, copy all jobs with their names: alerts.yml and grafana.json use
+# them. Add the addresses of further daemons and nodes to the targets.
 global:
   scrape_interval: 15s
 
@@ -13,6 +12,11 @@ scrape_configs:
   - job_name: railgun
     static_configs:
       - targets: ["127.0.0.1:8470", "127.0.0.1:8471", "127.0.0.1:8472", "127.0.0.1:8473", "127.0.0.1:8474", "127.0.0.1:8475"]
+
+  # The gateway for NATS, Kafka and AMQP clients. A node without a gateway raises no alert.
+  - job_name: railgun-gateway
+    static_configs:
+      - targets: ["127.0.0.1:8620"]
 
   # Has some lines for each stream and group. If there are thousands, scrape it less often.
   # Only root and the node's account and group may read these names. For any other Prometheus, set

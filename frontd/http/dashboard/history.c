@@ -3,6 +3,8 @@
 #include "frontd/http/dashboard/history.h"
 
 #include "common/base/err.h"
+#include "common/base/hash.h"
+#include "common/base/minmax.h"
 #include "common/bus/nodes.h"
 #include "common/run/turns.h"
 #include "common/wire/bus.pb-c.h"
@@ -13,6 +15,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/catalog/topic.h"
 #include "frontd/topics/neighbours/neighbours.h"
 #include "frontd/rgp/describe_exchange.h"
 #include "frontd/rgp/describe_node.h"
@@ -260,6 +263,34 @@ static void put_item(struct buf *out, const struct sample *sample, struct span w
     }
 }
 
+/* Append the sum of the ListItems that answer the LogCounts `wanted`, unless one is missing. The
+ * question about a stream stands for a partition without the group, whose records are all lag. */
+static void put_sum(struct buf *out, const struct sample *sample, struct span wanted)
+{
+    if (sample->at_ms == 0) {
+        return;
+    }
+    struct hash *missing = hash_new(); /* a set: the values mean nothing */
+    struct list_item_view sum = {.has_lag = true, .has_lag_ms = true, .has_in_flight = true};
+    struct view_list rest = pairs_of(&sample->items);
+    VIEW_EACH (log_count, question, log_counts_view(wanted).items) {
+        (void) hash_put(missing, question.encoded, out); /* each question is new */
+    }
+    for (struct span question, bytes;
+         view_next_bytes(&rest, &question) && view_next_bytes(&rest, &bytes);) {
+        if (hash_remove(missing, question) != NULL) {
+            struct list_item_view item = list_item_view(bytes);
+            sum.lag += item.lag + item.records;
+            sum.in_flight += item.in_flight;
+            sum.lag_ms = max_u64(sum.lag_ms, item.lag_ms);
+        }
+    }
+    if (hash_count(missing) == 0) {
+        (void) list_item_view_write(out, &sum);
+    }
+    hash_destroy(&missing);
+}
+
 /* Append an ExchangeInfo with the sums of all frontds. */
 static void put_exchange(struct buf *out, const struct sample *sample, struct span wanted)
 {
@@ -349,6 +380,47 @@ static void get_of_stream_or_group(struct web_call *call)
     }
 }
 
+static void get_of_topic_group(struct web_call *call, const struct catalog_stream *first)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    struct span name = span_of(web_param(call, "group"));
+    struct topic topic = topic_begun_by(first);
+    bool has_group = false;
+    LOCAL_BUF(questions);
+    for (uint32_t i = 0; i < topic.count; i++) {
+        const struct catalog_stream *stream = topic_partition(catalog, &topic, i);
+        if (stream != NULL && !auth_sees(call->session, stream->name)) {
+            deny(call, "the history of a topic needs a right to use each of its partitions");
+            return;
+        }
+        const struct catalog_group *group = catalog_find_group(catalog, stream, name);
+        put_question(&questions, stream != NULL ? stream->log_group : 0,
+                     group != NULL ? group->group_id : 0);
+        has_group |= group != NULL;
+    }
+    if (has_group) {
+        respond(call, &railgun__list_item__descriptor, put_sum, buf_span(&questions));
+    } else {
+        web_fail(call, ERR_NOT_FOUND, "no such group");
+    }
+}
+
+static void get_of_group(struct web_call *call)
+{
+    struct span name = span_of(web_param(call, "stream"));
+    const struct catalog_stream *first =
+        catalog_find_stream(call->frontd->catalog, call->session->namespace_, name);
+    bool is_whole = false;
+    if (!web_param_flag(call, "all_partitions", &is_whole)) {
+        return;
+    }
+    if (is_whole && first != NULL && auth_sees(call->session, name)) {
+        get_of_topic_group(call, first);
+    } else {
+        get_of_stream_or_group(call);
+    }
+}
+
 /* Every user of a namespace may describe its exchanges. */
 static void get_of_topics(struct web_call *call)
 {
@@ -381,7 +453,7 @@ static const struct web_route routes[] = {
     {"GET", "/v1/daemons/history", get_of_daemons, NULL, 0},
     {"GET", "/v1/exchanges/history", get_of_topics, "exchange", 0},
     {"GET", "/v1/streams/{stream}/history", get_of_stream_or_group, NULL, 0},
-    {"GET", "/v1/streams/{stream}/groups/{group}/history", get_of_stream_or_group, NULL, 0},
+    {"GET", "/v1/streams/{stream}/groups/{group}/history", get_of_group, "all_partitions", 0},
     {0},
 };
 

@@ -395,6 +395,44 @@ tests:
             exp_annotations:
               summary: "Compactions on a:8471 have failed more than once"
 
+  - name: a stalled group is reported once for its topic, with the cause, until it goes on
+    interval: 1m
+    input_series:
+      - series: 'railgun_group_stalled{stream="orders",group="shop",partition="0",cause="no_commit"}'
+        values: '1 1 1 stale'
+      - series: 'railgun_group_stalled{stream="orders._p1",group="shop",partition="1",cause="no_commit"}'
+        values: '1 1 1 stale'
+      - series: 'railgun_group_stalled{stream="orders",group="mail"}'
+        values: '0 0 0 0'
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: RailgunGroupStalled
+      - eval_time: 2m
+        alertname: RailgunGroupStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: orders, group: shop, cause: no_commit}
+            exp_annotations:
+              summary: "Group shop of stream orders is stalled: no_commit"
+      - eval_time: 3m
+        alertname: RailgunGroupStalled
+
+  - name: a gateway that has gone is reported, a node that never had one is not
+    interval: 1m
+    input_series:
+      - series: 'up{job="railgun-gateway",instance="a:8620"}'
+        values: '1 0x5'
+      - series: 'up{job="railgun-gateway",instance="b:8620"}'
+        values: '0x6'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RailgunGatewayDown
+      - eval_time: 4m
+        alertname: RailgunGatewayDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: railgun-gateway, instance: "a:8620"}
+            exp_annotations:
+              summary: "The gateway at a:8620 does not answer"
+
   - name: dead letters are reported until they are replayed or dropped
     interval: 1m
     input_series:

@@ -56,9 +56,11 @@ static void check_names(const char *path, const char *metrics)
         while (found != NULL && strchr(" {", found[strlen(line)]) == NULL) {
             found = strstr(found + 1, line);
         }
-        /* tests/gateways/amqp_operate_test.py looks for those of the gateway */
-        ck_assert_msg(found != NULL || strstr(line, "_amqp_") != NULL,
-                      "%s: no daemon has the metric %s", path, line + 1);
+        /* tests/gateways/numbers_test.py looks for those of the gateway */
+        bool is_of_gateway = strstr(line, "_amqp_") != NULL || strstr(line, "_kafka_") != NULL ||
+                             strstr(line, "_nats_") != NULL;
+        ck_assert_msg(found != NULL || is_of_gateway, "%s: no daemon has the metric %s", path,
+                      line + 1);
         at += name_size;
     }
     ck_assert_uint_gt(count, 10);
