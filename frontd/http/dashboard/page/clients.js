@@ -33,24 +33,32 @@ function loginOf({ user, token_id, identity, person }) {
   return identity ?? (user !== undefined && token_id ? `token ${token_id}` : "");
 }
 
+/** @param {Connection} connection */
+function workOf({ consumers, subscriptions }) {
+  return [consumers > 0 && format.plural(consumers, "consumer"),
+    subscriptions > 0 && format.plural(subscriptions, "subscription")].filter(Boolean).join(", ");
+}
+
+/** @param {string | undefined} text @param {string} below */
+function noted(text, below) {
+  return (text || below) && h("div", {}, text, h("div", { class: "note" }, below));
+}
+
 /** @param {Route} route */
 export function connections({ query, signal }) {
   /** @type {Table<Connection & {node: number}>} */
   const table = new Table("No connection matches.", [
     { title: "User", value: (row) => row.user,
       cell: (row) => row.user ?? h("span", { class: "unknown" }, "no token") },
-    { title: "Login", value: loginOf, cell: (row) => h("span", { class: "note" }, loginOf(row)) },
-    { title: "From", value: (row) => row.address },
+    { title: "From", value: (row) => row.address, cell: (row) => noted(row.address, loginOf(row)) },
     { title: "Protocol", value: (row) => row.protocol,
       cell: (row) => h("span", {}, `${row.protocol} `, row.encrypted && badge("ok", "TLS")) },
-    { title: "Program", value: (row) => row.client },
-    { title: "In/s", value: (row) => row.bytes_in_per_s, format: format.bytes },
-    { title: "Out/s", value: (row) => row.bytes_out_per_s, format: format.bytes },
+    { title: "Program", value: (row) => row.client, cell: (row) => noted(row.client, workOf(row)) },
     { title: "Namespace", value: (row) => row.namespace },
     { title: "Node", value: (row) => row.node, format: String },
+    { title: "In/s", value: (row) => row.bytes_in_per_s, format: format.bytes },
+    { title: "Out/s", value: (row) => row.bytes_out_per_s, format: format.bytes },
     { title: "Age", value: (row) => row.age_ms, format: format.duration },
-    { title: "Consumers", value: (row) => row.consumers, format: format.count },
-    { title: "Subscriptions", value: (row) => row.subscriptions, format: format.count },
     { title: "Unsent", value: (row) => row.outbound_bytes, format: format.bytes },
     { title: "Action", cell: (row) => row.id &&
       button("Close…", () => closeConnection(row.id ?? "", row), "small") },

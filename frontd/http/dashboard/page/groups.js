@@ -7,14 +7,18 @@ import { deadActions, deadLetters } from "./dead.js";
 import { badge, button, card, facts, h, heading, note, patch, tile } from "./dom.js";
 import * as format from "./format.js";
 import { searchBox } from "./inputs.js";
+import { KAFKA_OFFSETS, kafkaGroup } from "./kafka_group.js";
 import { GROUP_NUMBERS, groupList, pushBadge, STATE } from "./lists.js";
 import { live, poll } from "./poll.js";
 import { Rates } from "./rates.js";
 import { only, scoped, scopeHeading } from "./scope.js";
 import { create } from "./settings.js";
+import { connectionLink, stallNotice } from "./stalls.js";
 import { Table } from "./table.js";
 
 const ROWS_MAX = 500; // pending ranges
+/** @type {import("./table.js").Column<GroupPart>} */
+const DONE_UP_TO = { title: "Done up to", value: (row) => row.floor, format: format.count };
 const NO_COMMIT = "This Kafka group has not committed an offset yet";
 
 /** @param {Scope} [scope] */
@@ -28,6 +32,8 @@ export function newGroupButtons(scope) {
 
 /** @param {Route} route */
 export function groups({ query, signal }) {
+  const kafka = query.get("kafka");
+  if (kafka) return kafkaGroup(kafka, signal);
   const search = searchBox("Search groups", query.get("search"), (search) => remember({ search }));
   return [
     heading([], "Groups and pushes", search, newGroupButtons()),
@@ -85,7 +91,8 @@ function memberTable() {
   });
   return new Table("No consumer is attached.", [
     { title: "Consumer", value: (row) => row.consumer || `member ${row.member}` },
-    { title: "Address", value: (row) => row.address },
+    { title: "Address", value: (row) => row.address,
+      cell: (row) => row.address && connectionLink(row, row.address) },
     { title: "State", cell: ({ kafka_partitions, draining, role = "active" }) =>
       (kafka_partitions === undefined ? badge(draining ? "draining" : role)
         : `Kafka, partitions: ${kafka_partitions || "none"}`) },
@@ -114,6 +121,11 @@ function lagCharts(history) {
   ];
 }
 
+/** @param {GroupItem | undefined} item */
+function allTopicsLink(item) {
+  return item?.is_of_kafka && link("All topics of this group", ["groups"], { kafka: item.group });
+}
+
 /** @param {Scope} scope @param {HTMLElement} head */
 function inWholeTopic(scope, head) {
   const { names, signal } = scope;
@@ -123,14 +135,16 @@ function inWholeTopic(scope, head) {
   /** @type {import("./chart.js").Sample[]} */
   const history = [];
   const charts = lagCharts(history);
-  /** @type {Table<GroupPart>} */
-  const partitions = new Table("", [
+  /** @param {boolean} isOfKafka @returns {Table<GroupPart>} */
+  const partitionTable = (isOfKafka) => new Table("", [
     { title: "Partition", value: (row) => row.partition, cell: ({ partition, state }) =>
       (state === "no position" ? `Partition ${partition}`
         : link(`Partition ${partition}`, namesIn(partition), only(partition))) },
-    STATE, { title: "Done up to", value: (row) => row.floor, format: format.count },
+    STATE, ...isOfKafka ? KAFKA_OFFSETS : [DONE_UP_TO],
     ...GROUP_NUMBERS, { title: "Kafka member", value: (row) => row.member },
   ], { sort: "Partition", size: 16 });
+  const tables = [partitionTable(false), partitionTable(true)];
+  const [partitions, stalled] = [h("div"), h("div", { hidden: true })];
   const [tiles, warning] = [h("div", { class: "tiles" }), h("p", { class: "notice" })];
   const [dead, settings] = [h("div", { class: "pager" }), h("div")];
   const load = async () => {
@@ -141,25 +155,34 @@ function inWholeTopic(scope, head) {
     const first = held.find(({ state }) => state === item.state) ?? held.at(0);
     /** @type {Group | undefined} */
     const info = first && await get(namesIn(first.partition, scope.streams), {}, signal);
-    record(history, { lag: item.lag, lagMs: item.lag_ms, inFlight: item.in_flight });
+    /** @param {Partial<GroupNumbers>} numbers */
+    const measure = ({ lag, lag_ms, in_flight }) => ({ lag, lagMs: lag_ms, inFlight: in_flight });
+    if (!await recall(history, names, signal, measure, { all_partitions: "true" })) {
+      record(history, measure(item));
+    }
     charts.forEach((chart) => chart.draw());
-    patch(head, scopeHeading(scope, (item.push_url ? pushBadge : badge)(item.state ?? "unknown"),
-      info && h("div", { class: "actions" },
-        ...controls(scope, info, held.map((one) => one.state)))));
+    patch(head, scopeHeading(scope,
+      !item.stall && (item.push_url ? pushBadge : badge)(item.state ?? "unknown"),
+      h("div", { class: "actions" }, allTopicsLink(item),
+        ...info ? controls(scope, info, held.map((one) => one.state)) : [])));
+    patch(stalled, stallNotice(scope, item.stall));
+    stalled.hidden = !item.stall;
     patch(warning, item.unavailable ? "The sums are unknown while a partition is unavailable. "
       : !info && `${NO_COMMIT}.`, info && pushProblem(info));
     patch(tiles, tile("Lag", format.count(item.lag)),
       tile("Lag in time", format.lagTime(item.lag_ms)),
       tile("In flight", format.count(item.in_flight)),
       tile("Dead letters", format.count(item.dead)), tile("Members", format.count(item.members)));
-    partitions.show(item.by_partition ?? []);
+    const table = tables[Number(Boolean(item.is_of_kafka))];
+    if (table.element.parentNode !== partitions) partitions.replaceChildren(table.element);
+    table.show(item.by_partition ?? []);
     const mayHandle = item.dead && scope.may.manage && info && isOpen(scope, info);
     patch(dead, ...(mayHandle ? deadActions(scope, "all", " all dead letters") : []));
     patch(settings, facts(format.settings(info?.spec ?? {})));
   };
-  return live(signal, load, warning, tiles,
+  return live(signal, load, stalled, warning, tiles,
     h("div", { class: "charts" }, ...charts.map((chart) => chart.element)),
-    card("Partitions", partitions.element,
+    card("Partitions", partitions,
       note("Open a partition for its members, pending messages and dead letters."), dead),
     card("Settings", settings));
 }
@@ -180,6 +203,7 @@ function inOneStream(scope, head) {
   blockedCard.hidden = true;
   const [tiles, dead] = [h("div", { class: "tiles" }), h("div")];
   const [warning, settings] = [h("p", { class: "notice" }), h("div")];
+  const stalled = h("div", { hidden: true });
   const loss = h("p", { class: "notice bad" });
   /** @type {GroupItem | undefined} */
   let item;
@@ -207,8 +231,10 @@ function inOneStream(scope, head) {
       typeof mode === "string" && badge("mode", format.words(mode)),
       typeof filter === "string" && filter !== "" && badge("filter", `filter: ${filter}`),
       info.is_paused ? badge("paused") : info.push_state && pushBadge(info.push_state));
-    patch(head, scopeHeading(scope, badges, h("div", { class: "actions" },
+    patch(head, scopeHeading(scope, badges, h("div", { class: "actions" }, allTopicsLink(item),
       ...controls(scope, info, [info.is_paused ? "paused" : info.push_state]))));
+    patch(stalled, stallNotice(scope, info.stall));
+    stalled.hidden = !info.stall;
     if (!dead.firstChild) dead.append(deadLetters(scope, isOpen(scope, info)));
     patch(loss, Boolean(info.push_lost) && "The stream has removed " +
       `${format.plural(info.push_lost ?? 0, "record")} that the receiver never got.`);
@@ -224,13 +250,16 @@ function inOneStream(scope, head) {
       info.waiting !== undefined && !info.spec?.priorities &&
         tile("Waiting for their key", format.count(info.waiting)),
       tile("Dead letters", format.count(info.dead)),
-      tile("Done up to offset", format.count(info.floor)));
+      tile("Done up to offset", format.count(info.floor), "",
+        item?.is_of_kafka ? "counted from 1" : ""),
+      item?.is_of_kafka && tile("Kafka's committed offset", format.count(info.floor), "",
+        "the next record, counted from 0"));
     members.show(info.members);
     blockedCard.hidden = info.blocked_keys === undefined;
     blocked.show(info.blocked_keys ?? []);
     patch(settings, facts(format.settings(info.spec ?? {})));
   };
-  return live(signal, load, warning, loss, tiles,
+  return live(signal, load, stalled, warning, loss, tiles,
     h("div", { class: "charts" }, ...charts.map((chart) => chart.element)),
     blockedCard, card("Members", members.element), scope.may.consume && pending(scope), dead,
     card("Settings", settings));

@@ -7,12 +7,29 @@ import { badge, card, columns, h, heading, note, patch, tile } from "./dom.js";
 import * as format from "./format.js";
 import { groupList, streamList } from "./lists.js";
 import { MIRROR_PREFIX } from "./mirrors.js";
+import { stalledGroups } from "./stalls.js";
 import { Table } from "./table.js";
 
 const EVENTS_MAX = 100;
 
+/**
+ * A link to the mirror or push that a reason's text names, with the stream as "namespace/name".
+ * @param {Reason} reason
+ */
+function subjectLink({ kind, text }) {
+  const [, name] = text.match(/'([^']+)'/) ?? [];
+  const [, namespace, stream] = text.match(/[ (]([^\s/()']+)\/([^\s,()]+)/) ?? [];
+  if (kind.startsWith("mirror_")) {
+    return name ? link(`Open the mirror ${name}`, ["mirrors", name], { namespace }) : undefined;
+  }
+  return kind === "push_lost" && name && stream
+    ? link(`Open the push ${name}`, ["streams", stream, "groups", name], { namespace }) : undefined;
+}
+
 /** @param {Reason} reason */
-function reasonItem({ state, kind, node, text, remedy, streams, stream_count = 0 }) {
+function reasonItem(reason) {
+  const { state, kind, node, text, remedy, streams, stream_count = 0 } = reason;
+  const subject = subjectLink(reason);
   const links = streams.flatMap((path, i) => {
     const [name, namespace = "default"] = path.split("/").reverse();
     const names = name.startsWith(MIRROR_PREFIX)
@@ -24,6 +41,7 @@ function reasonItem({ state, kind, node, text, remedy, streams, stream_count = 0
   const others = stream_count - streams.length;
   return h("li", {}, badge(state, format.words(kind)),
     h("div", {}, h("strong", {}, named), h("p", {}, `What to do: ${remedy}`),
+      subject && h("p", {}, subject),
       links.length > 0 && h("p", {}, ...links, others > 0 && ` and ${format.count(others)} more`)));
 }
 
@@ -114,6 +132,7 @@ function events(signal) {
     if (document.hidden || signal.aborted) return;
     follow(["events"], {}, watch.signal, {
       onEvent(_, data) {
+        if (data.type === "TRIMMED") return; // retention is routine; a group's loss is a GAP
         rows = [data, ...rows].slice(0, EVENTS_MAX);
         cancelAnimationFrame(drawing);
         drawing = requestAnimationFrame(() => table.show(rows));
@@ -133,6 +152,7 @@ export function overview({ signal }) {
   return [
     heading([], "Overview"),
     isOperator ? health(signal) : note("Health and numbers of the cluster need the role operator."),
+    stalledGroups(signal),
     isOperator && graphs(signal),
     columns(card("Busiest streams", streamList(signal, "busiest")),
       card("Groups with the most lag", groupList(signal))),

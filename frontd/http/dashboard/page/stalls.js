@@ -16,6 +16,9 @@ const CLIENT_MAX = 40; // the node keeps only the beginning of a client's name
 /** @param {string} text */
 const sentence = (text) => text && `${text[0].toUpperCase()}${text.slice(1)}.`;
 
+/** @param {string} remedy has commands of adminctl, for which the page has buttons */
+const withoutCommands = (remedy) => remedy.replaceAll(/: `[^`]*`/g, "");
+
 /** @param {Stall} stall */
 export function stallBadge({ cause }) {
   return badge("stalled", `stalled: ${format.words(cause)}`);
@@ -83,7 +86,7 @@ export function stallNotice({ path, may }, stall) {
       hasMember && login.isOperator() && connectionLink(stall, "Show the connection")),
     h("ul", {}, h("li", {}, badge("stalled", format.words(stall.cause)),
       h("div", {}, h("strong", {}, sentence(stall.text)),
-        h("p", {}, `What to do: ${stall.remedy}`),
+        h("p", {}, `What to do: ${withoutCommands(stall.remedy)}.`),
         h("div", { class: "following" }, ...remedies(path, stall, may.manage))))));
 }
 
