@@ -21,7 +21,7 @@ static const char *const sections[][2] = {
     {"Connecting", "context login auth"},
     {"Nodes and clusters", "up down cluster node store restore"},
     {"Users and limits", "user namespace quota cert"},
-    {"Finding faults", "status top logs connection doctor debug explain fsck inspect"},
+    {"Finding faults", "status top trace logs connection doctor debug explain fsck inspect"},
     {"Other commands", "bench help completion"},
 };
 

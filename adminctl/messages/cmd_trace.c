@@ -132,10 +132,11 @@ static int conclude(const Railgun__TraceOk *all, uint64_t from_us)
 {
     int result = CTL_OK;
     const char *extent = STR_FORMAT(
-        200, "%s records in %s streams%s%s", COUNT_TEXT(all->searched), COUNT_TEXT(all->streams),
+        200, "%s record%s in %s stream%s%s%s", COUNT_TEXT(all->searched),
+        all->searched == 1 ? "" : "s", COUNT_TEXT(all->streams), all->streams == 1 ? "" : "s",
         from_us != 0 ? ", since " : "", from_us != 0 ? TIME_TEXT(from_us) : "");
     if (all->denied != 0) {
-        ctl_note("%s streams were not searched, because you may not read them",
+        ctl_note("streams that were not searched, because you may not read them: %s",
                  COUNT_TEXT(all->denied));
     }
     for (size_t i = 0; i < all->n_gaps; i++) {

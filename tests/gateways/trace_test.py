@@ -1,6 +1,7 @@
 """adminctl trace and GET /v1/trace find a message of any protocol, and say what became of it."""
 
 import json
+import os
 import subprocess
 import time
 from collections.abc import Iterator
@@ -172,14 +173,14 @@ def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:
         wait_for(lambda: "its copy" in node.adminctl("trace", "k-77"))
     rules = "sub stream:open", "consume stream:open@mine", "pub stream:written"
     allowed = [word for rule in rules for word in ("--rule", f"allow {rule}")]
-    user = "--server", node.adminctl("user", "add", "ann", *allowed).strip()
-    done = subprocess.run([node.program, *user, "trace", "k-77", "-o", "json"],
+    user = os.environ | {"RAILGUN_SERVER": node.adminctl("user", "add", "ann", *allowed).strip()}
+    done = subprocess.run([node.program, "trace", "k-77", "-o", "json"], env=user,
                           capture_output=True, text=True, check=True)
     answer = json.loads(done.stdout)
     assert [states(each) for each in answer["records"]] == [{"mine": "dead", "others": "unknown"}]
     assert answer["denied"] == 1 and "secret" not in done.stdout + done.stderr
     for name in "secret", "missing":
-        refused = subprocess.run([node.program, *user, "trace", "k-77", "--stream", name],
+        refused = subprocess.run([node.program, "trace", "k-77", "--stream", name], env=user,
                                  capture_output=True, check=False)
         assert refused.returncode == 6
     assert trace(node, "k-77", "--namespace", "other") == []

@@ -17,6 +17,7 @@ import page_actions
 import page_exact
 import page_kinds
 import page_losses
+import page_trace
 from browser import Browser
 from page_tools import MARKUP, Cluster, fits, log_in, offsets_shown, other_site, tile_shows
 
@@ -367,6 +368,7 @@ CHECKS = [
     *page_kinds.CHECKS,
     *page_losses.CHECKS,
     *page_exact.CHECKS,
+    *page_trace.CHECKS,
     a_page_of_another_origin_gets_nothing,
     a_token_logs_in_until_it_is_revoked,
     a_page_follows_a_stream_through_the_death_of_frontd,
