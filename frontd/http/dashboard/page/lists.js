@@ -7,14 +7,17 @@ import { finds } from "./inputs.js";
 import { live } from "./poll.js";
 import { Rates } from "./rates.js";
 import { only } from "./scope.js";
+import { stallBadge } from "./stalls.js";
 import { Table } from "./table.js";
 
 /** @template T @typedef {import("./table.js").Column<T>} Column */
 /** @typedef {StreamItem & {rate: Maybe}} StreamRow */
 
-/** @type {Column<{state: string | null}>} */
-export const STATE =
-  { title: "State", value: (row) => row.state, cell: (row) => badge(row.state ?? "unknown") };
+/** @type {Column<{state: string | null, stall?: Stall}>} */
+export const STATE = {
+  title: "State", value: (row) => (row.stall ? "stalled" : row.state),
+  cell: (row) => (row.stall ? stallBadge(row.stall) : badge(row.state ?? "unknown")),
+};
 
 /** @type {Column<StreamNumbers>[]} */
 export const STREAM_NUMBERS = [
@@ -128,7 +131,8 @@ export function groupList(signal, scope, search) {
     { title: "Stream", value: (row) => nameOf(row, row.stream),
       cell: (row) => described(link(nameOf(row, row.stream), ["streams", row.stream]),
         row.partitions && row.partition === undefined ? `${row.partitions} partitions` : "") },
-    { ...STATE, cell: (row) => (row.push_url ? pushBadge : badge)(row.state ?? "unknown") },
+    { ...STATE, cell: (row) =>
+      (row.push_url && !row.stall ? pushBadge(row.state ?? "unknown") : STATE.cell?.(row)) },
     ...GROUP_NUMBERS,
     { title: "Members", value: (row) => row.members, format: format.count },
   ];
