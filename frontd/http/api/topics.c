@@ -31,15 +31,19 @@ static struct span param(const struct web_call *call, const char *name)
     return span_or_empty(web_param(call, name));
 }
 
-/* Add the headers of api_keep_headers, unless the message would then exceed a limit: clients send
- * those headers unasked. */
-static void keep_headers(const struct web_call *call, struct span payload, struct span key,
-                         uint64_t bytes_max, struct buf *headers)
+/* Add the headers of api_keep_headers, or for a line those of api_keep_trace, unless the message
+ * would then exceed a limit: clients send those headers unasked. */
+static void keep_headers(bool is_line, const struct web_call *call, struct span payload,
+                         struct span key, uint64_t bytes_max, struct buf *headers)
 {
     struct es_limits limits = es_limits_default();
     struct es_message message;
     size_t given = headers->size;
-    api_keep_headers(call, payload, headers);
+    if (is_line) {
+        api_keep_trace(call, buf_span(headers), headers);
+    } else {
+        api_keep_headers(call, payload, headers);
+    }
     if (headers->size != given &&
         (es_message_read(buf_span(headers), &limits, &message) != 0 ||
          es_append_raw_size(param(call, "topic"), payload, key, buf_span(headers),
@@ -60,8 +64,8 @@ static void ask_with_message(struct web_call *call, uint32_t type, struct buf *b
     }
     if (api_key_and_headers(call, &key, &headers)) {
         struct span payload = is_failure ? span_of("") : call->body;
-        keep_headers(call, payload, key, es_limits_default().message_bytes_max - ADDRESS_BYTES,
-                     &headers);
+        keep_headers(false, call, payload, key,
+                     es_limits_default().message_bytes_max - ADDRESS_BYTES, &headers);
         es_append(body, param(call, "topic"), payload, key, buf_span(&headers), (struct span){0});
         web_ask(call, 0, type, buf_span(body));
     }
@@ -124,6 +128,8 @@ static bool add_line(struct web_call *call)
     for (size_t i = 0; i < record.header_count; i++) {
         es_header_append(&self->headers, record.headers[i].name, record.headers[i].value);
     }
+    keep_headers(true, call, record.payload, record.key.size != 0 ? record.key : self->key,
+                 call->frontd->settings->record_bytes_max, &self->headers);
     add_message(call, record.payload, record.key);
     self->headers.size = own_size;
     return true;
@@ -160,7 +166,7 @@ static void publish_body(struct web_call *call, struct span piece)
     if (api_is_json_lines(call)) {
         api_lines_add(&self->lines, piece);
     } else {
-        keep_headers(call, piece, self->key, call->frontd->settings->record_bytes_max,
+        keep_headers(false, call, piece, self->key, call->frontd->settings->record_bytes_max,
                      &self->headers);
         add_message(call, piece, self->key);
         self->lines.is_ended = true;
