@@ -68,7 +68,8 @@ static bool is_new_key(const struct rg_record *record)
 
 static bool has_text(struct rg_bytes bytes)
 {
-    return bytes.size != 0 && memmem(bytes.data, bytes.size, given_grep, strlen(given_grep)) != NULL;
+    return bytes.size != 0 &&
+           memmem(bytes.data, bytes.size, given_grep, strlen(given_grep)) != NULL;
 }
 
 static bool is_grepped(const struct rg_record *record)
@@ -186,7 +187,9 @@ static int cmd_read(struct ctl *ctl)
                           .json = ctl->format == OUTPUT_JSON,
                           .count = given_count,
                           .follow = given_follow,
-                          .wants = listed != NULL ? is_new_key : given_grep != NULL ? is_grepped : NULL,
+                          .wants = listed != NULL       ? is_new_key
+                                   : given_grep != NULL ? is_grepped
+                                                        : NULL,
                           .is_selective = given_key != NULL || given_options.filter != NULL ||
                                           given_options.last_per_key};
     if (shows_keys(ctl)) {

@@ -24,13 +24,18 @@
 enum {
     PAGE_MS = 250, /* after this time, the client gets what there is, and sees progress */
     PAGE_BYTES = 128 << 10,
-    HITS_MAX = 20,       /* of one read */
-    GROUPS_MAX = 100,    /* of one stream */
+    HITS_MAX = 20,    /* of one read */
+    GROUPS_MAX = 100, /* of one stream */
+    ID_BYTES_MAX = 128,
 };
+
+/* As a position's offset: the stream's records are searched, but its message IDs are not. */
+#define AT_IDS UINT64_MAX
 
 /* A record that matches. */
 struct hit {
     uint64_t offset;
+    bool is_removed; /* only the stream's window of message IDs still knows the record */
     struct buf key;
     struct buf fields; /* of its TracedRecord */
 };
@@ -58,6 +63,7 @@ struct trace {
     uint64_t log_group; /* of that stream; 0: its search has ended */
     uint64_t offset;    /* 0: its search has not begun */
 
+    struct dedup_ok_view known_id; /* its numbers, while the record of the ID is looked for */
     struct hit hits[HITS_MAX];
     size_t hit_count;
     struct group_answers *groups;
@@ -128,6 +134,7 @@ static void put_hit(struct trace *self, size_t index)
             .why_unknown = group->why_unknown,
             .pending = pending_of(group, hit->offset),
             .is_paused = pending_ok_view(buf_span(&group->pending)).paused,
+            .is_removed = hit->is_removed,
             .is_filtered_out = !key_filter_matches(group->filter, buf_span(&hit->key)),
             .letters = buf_span(&group->letters[index]),
         };
@@ -217,7 +224,8 @@ static void ask_group(struct trace *self, const struct catalog_stream *stream,
 static void ask_groups(struct trace *self, const struct catalog_stream *stream)
 {
     const struct span none = span_of("");
-    self->groups = MEM_NEW_ARRAY(min_u64(stream->group_count, GROUPS_MAX) + 1, struct group_answers);
+    self->groups =
+        MEM_NEW_ARRAY(min_u64(stream->group_count, GROUPS_MAX) + 1, struct group_answers);
     const struct catalog_group *group = NULL;
     while (self->group_count < GROUPS_MAX &&
            (group = catalog_next_group(catalog_of(self), stream->namespace_, stream->name,
@@ -290,16 +298,13 @@ static void take_page(struct errand *errand)
     while (self->hit_count < HITS_MAX && record_walk_next(&walk)) {
         if (is_hit(self, stream, &walk)) {
             struct hit *hit = &self->hits[self->hit_count++];
-            hit->offset = walk.offset;
+            *hit = (struct hit){.offset = walk.offset};
             buf_set(&hit->key, walk.record.key);
             trace_put_record(&hit->fields, catalog_of(self), stream, &self->sought, &walk);
         }
     }
     self->searched += page.searched;
-    self->offset = page.next_offset;
-    if (page.next_offset >= page.end_offset) {
-        end_stream(self);
-    }
+    self->offset = page.next_offset < page.end_offset ? page.next_offset : AT_IDS;
     if (self->hit_count != 0) {
         ask_groups(self, stream);
     }
@@ -321,6 +326,73 @@ static void ask_page(struct trace *self, const struct catalog_stream *stream)
                           .sought = self->ask.sought));
     errand_then(&self->errand, take_page);
 }
+
+/* --- a record that a work queue has removed, found by its message ID --- */
+
+static void take_record_of_id(struct errand *errand)
+{
+    struct trace *self = (struct trace *) errand;
+    const struct errand_answer *answer = &errand->answers[0];
+    const struct catalog_stream *stream = catalog_find_log_group(catalog_of(self), self->log_group);
+    struct read_ok_view page = read_ok_view(buf_span(&answer->body));
+    errand_then(errand, search);
+    if (answer->error != 0 && answer->error != ERR_OUT_OF_RANGE) {
+        take_error(self, answer);
+        return;
+    }
+    end_stream(self);
+    bool is_kept =
+        answer->error == 0 && page.count != 0 && page.base_offset == self->known_id.offset;
+    if (stream != NULL && !is_kept) {
+        struct hit *hit = &self->hits[self->hit_count++];
+        *hit = (struct hit){.offset = self->known_id.offset, .is_removed = true};
+        trace_put_removed(&hit->fields, catalog_of(self), stream, &self->sought, &self->known_id);
+        ask_groups(self, stream);
+    }
+}
+
+static void take_id(struct errand *errand)
+{
+    struct trace *self = (struct trace *) errand;
+    const struct errand_answer *answer = &errand->answers[0];
+    errand_then(errand, search);
+    if (answer->error != 0) {
+        take_error(self, answer);
+        return;
+    }
+    struct dedup_ok_view id = dedup_ok_view(buf_span(&answer->body));
+    uint64_t before_us = self->sought.asked.before_us;
+    if (!id.found || id.ts_us < self->ask.from_us || (before_us != 0 && id.ts_us >= before_us)) {
+        end_stream(self);
+        return;
+    }
+    LOCAL_BUF(body);
+    self->known_id = (struct dedup_ok_view){.offset = id.offset, .ts_us = id.ts_us};
+    errand_ask(errand, 0, BODY(READ),
+               VIEW_WRITE(&body, read, .stream = buf_span(&self->name), .max_records = 1,
+                          WITH_MESSAGE(start, start, .at = RAILGUN__START__AT__AT_OFFSET,
+                                       .offset = id.offset),
+                          .takes_skips = true));
+    errand_then(errand, take_record_of_id);
+}
+
+static void ask_id(struct trace *self, const struct catalog_stream *stream)
+{
+    const struct sought_view *sought = &self->sought.asked;
+    if (stream_spec_view(stream->spec).retention == RAILGUN__STREAM_SPEC__RETENTION__LIMITS ||
+        sought->header.size != 0 || sought->value.size > ID_BYTES_MAX ||
+        !may(self, ACCESS_MANAGE, span_of(""))) {
+        end_stream(self);
+        errand_then(&self->errand, search);
+        return;
+    }
+    LOCAL_BUF(body);
+    errand_ask(&self->errand, 0, BODY(DEDUP),
+               VIEW_WRITE(&body, dedup, .stream = stream->name, .id = sought->value));
+    errand_then(&self->errand, take_id);
+}
+
+/* --- the order of the streams --- */
 
 /* Is the stream the chosen one, a partition of the chosen topic, or their table of timers? */
 static bool is_chosen(const struct trace *self, const struct catalog_stream *stream)
@@ -389,7 +461,7 @@ static void search(struct errand *errand)
         reply(self, true);
         return;
     }
-    ask_page(self, stream);
+    (self->offset == AT_IDS ? ask_id : ask_page)(self, stream);
 }
 
 /* --- the request --- */

@@ -118,6 +118,16 @@ void trace_put_record(struct buf *out, const struct catalog *catalog,
                .due_us = is_once ? record->not_before_us : 0);
 }
 
+void trace_put_removed(struct buf *out, const struct catalog *catalog,
+                       const struct catalog_stream *stream, const struct sought *sought,
+                       const struct dedup_ok_view *id)
+{
+    put_place(out, catalog, stream);
+    VIEW_WRITE(out, traced_record, .offset = id->offset, .ts_us = id->ts_us,
+               .matched = span_of("id"), .id = sought->asked.value,
+               .note = span_of("a record that the stream has removed"));
+}
+
 /* --- groups --- */
 
 static void put_failures(struct buf *out, uint32_t failed)
@@ -142,13 +152,17 @@ static void put_dead_letter(struct buf *out, const struct dead_letter_view *lett
 static const char *put_state(struct buf *out, const struct trace_state *self)
 {
     const struct pending_range_view *pending = &self->pending;
-    bool was_delivered = pending->state != STATE(UNDELIVERED) && pending->state != STATE(DONE) &&
-                         pending->state != STATE(BYPASSED);
+    bool is_open = pending->state != STATE(UNDELIVERED) && pending->state != STATE(DONE) &&
+                   pending->state != STATE(BYPASSED);
     if (self->why_unknown != NULL) {
         buf_printf(out, "unknown: %s", self->why_unknown);
         return "unknown";
     }
-    if (self->is_filtered_out && !was_delivered) {
+    if (self->is_removed && !is_open) {
+        buf_append_text(out, "no longer waiting: it was acknowledged, filtered out, or purged");
+        return "gone";
+    }
+    if (self->is_filtered_out && !is_open) {
         buf_append_text(out, "left out by the group's filter");
         return "filtered";
     }
@@ -195,12 +209,11 @@ void trace_put_group(struct buf *out, const struct trace_state *state)
         letter.dlq_stream = letter.has_dlq_stream ? letter.dlq_stream : letters.dlq_stream;
         put_dead_letter(&detail, &letter);
     }
-    VIEW_WRITE(out, traced_group, .name = state->name,
-               .shown_name =
-                   span_equal(state->shown_name, state->name) ? span_of("") : state->shown_name,
-               .state = span_of(name), .detail = buf_span(&detail),
-               .consumer = state->pending.consumer,
-               .attempts = has_letter ? letter.attempts : state->pending.attempt,
-               .failed = has_letter ? letter.failed : state->pending.failed,
-               .due_us = state->pending.due_us, .dead_view = has_letter ? &letter : NULL);
+    VIEW_WRITE(
+        out, traced_group, .name = state->name,
+        .shown_name = span_equal(state->shown_name, state->name) ? span_of("") : state->shown_name,
+        .state = span_of(name), .detail = buf_span(&detail), .consumer = state->pending.consumer,
+        .attempts = has_letter ? letter.attempts : state->pending.attempt,
+        .failed = has_letter ? letter.failed : state->pending.failed,
+        .due_us = state->pending.due_us, .dead_view = has_letter ? &letter : NULL);
 }

@@ -12,6 +12,10 @@
 void trace_put_record(struct buf *out, const struct catalog *catalog,
                       const struct catalog_stream *stream, const struct sought *sought,
                       const struct record_walk *walk);
+/* The same for a record that is removed, and that the stream still knows by its message ID. */
+void trace_put_removed(struct buf *out, const struct catalog *catalog,
+                       const struct catalog_stream *stream, const struct sought *sought,
+                       const struct dedup_ok_view *id);
 
 /* What is known about one record in one group. */
 struct trace_state {
@@ -20,6 +24,7 @@ struct trace_state {
     const char *why_unknown; /* not NULL: the following members are not set */
     struct pending_range_view pending;
     bool is_paused;
+    bool is_removed;
     bool is_filtered_out;
     struct span letters; /* a DeadLettersOk that may begin with this record; empty: none */
 };

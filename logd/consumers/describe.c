@@ -331,7 +331,8 @@ static void pending_append_offsets(struct groups *self, struct group *group,
     for (int left = OFFSETS_MAX; left > 0 && view_next_number(&offsets, &offset); left--) {
         struct group_pending next = {0};
         if (group != NULL && offset != 0) {
-            (void) group_pending_list(group, offset - 1, 1, pending_keep, &next); /* one is enough */
+            (void) group_pending_list(group, offset - 1, 1, pending_keep,
+                                      &next); /* one is enough */
         }
         if (offset != 0 && next.first == offset) {
             next.last = offset;

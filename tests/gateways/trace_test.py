@@ -103,6 +103,21 @@ def test_each_state_of_a_group_is_named(node: Node) -> None:
     assert states(trace(node, "job-2")[0])["done"] == "waiting"
 
 
+def test_a_work_queue_knows_the_ids_of_removed_records(node: Node) -> None:
+    node.adminctl("stream", "ensure", "work", "--retention", "acked")
+    node.adminctl("group", "ensure", "work", "all", "--dlq", "work-dead")
+    node.adminctl("pub", "work", "good", "--id", "work-1")
+    node.adminctl("consume", "work", "-g", "all", "-n", "1")
+    node.adminctl("pub", "work", "bad", "--id", "work-2")
+    with consumer(node, "work", "all", "--reject"):
+        wait_for(lambda: "its copy is at offset 1" in node.adminctl("trace", "work-2"))
+    node.adminctl("pub", "work", "new", "--id", "work-3")
+    wait_for(lambda: node.adminctl("read", "work") == "new\n")
+    found = [(each["offset"], states(each)["all"], "payload" in each)
+             for number in (1, 2, 3, 4) for each in trace(node, f"work-{number}")]
+    assert found == [(1, "gone", False), (2, "dead", False), (3, "waiting", True)]
+
+
 def test_waiting_timers_and_dead_letters_of_queues_are_found(node: Node) -> None:
     node.adminctl("stream", "ensure", "later", "--timers", "true")
     node.adminctl("pub", "later", "x", "--after", "1h", "--timer", "remind", "--key", "ann")

@@ -125,7 +125,7 @@ static const struct permission {
     {BODY(ERASURES), "operator"}, /* with a stream: tests/gateways/rights_native.py */
     {BODY(RESTORE), "admin"},
     {BODY(DEDUP), "admin"},
-    {BODY(TRACE), "*"}, /* each stream is checked: tests/gateways/trace_test.py */
+    {BODY(TRACE), "*"},   /* each stream is checked: tests/gateways/trace_test.py */
     {BODY(CLUSTER), "-"}, /* operators may use only some values of `op`; the test sends none */
     {BODY(ACCESS), "-"},
     {BODY(VERIFY), "operator"},
