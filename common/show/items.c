@@ -326,7 +326,9 @@ static void put_group_part(struct output *out, const Railgun__ListItem *whole,
     }
     part.name = whole->name;
     part.group = whole->group;
-    show_group_stall(out, &part);
+    if (whole->stall != NULL || output_is_json(out)) {
+        show_group_stall(out, &part);
+    }
 }
 
 void show_item_parts(struct output *out, const Railgun__ListItem *item)

@@ -65,6 +65,7 @@ static struct connection_info_view info_of(const struct session *session, const 
         .id = span_of(id),
         .token_id = span_of(session->who.token_id),
         .identity = span_of_field(session->who.binding),
+        .person = span_of_field(session->who.person),
         WITH(bytes_in, traffic.bytes_in),
         WITH(bytes_out, traffic.bytes_out),
         WITH(bytes_in_per_s, traffic.in_per_s),
