@@ -16,9 +16,11 @@ import pika  # type: ignore[import]
 import websockets  # type: ignore[import]
 from amqp_wire import Wire, raw
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
+from kafka.protocol import admin  # type: ignore[import]
 from kafka_oidc_test import login as kafka_login
 from kafka_oidc_test import variables
 from kafka_test import kcat, login
+from kafka_wire_test import Client
 from nats_test import Raw
 from oidc_issuer import Issuer, Key
 from rights_native import ERRORS, Link, client_address, decode, encode
@@ -183,7 +185,7 @@ def test_expiry_and_unbinding_end_the_logins(_: Node) -> None:
         short = issuer.token(groups="staff", exp=time.time() + 5)
         expect_ends(node, short, lambda: None)
         assert user_of(node, short) is None
-        node.adminctl("user", "add", "left", "--rule", "deny sub stream:#", "--force")
+        node.adminctl("user", "add", "left", "--rule", "deny sub stream:#")
         token = issuer.token(**ANN, groups="staff")
         expect_ends(node, token, lambda: node.adminctl("user", "bind", "left", "oidc:u-17"))
         assert user_of(node, token) == "left"
@@ -198,6 +200,13 @@ def update_secret(token: str) -> bytes:
     return raw(1, struct.pack(">HHI", 10, 70, len(token)) + token.encode() + b"\0", 0)
 
 
+def log_in_plainly(client: Client, token: str) -> int:
+    """Return Kafka's error code."""
+    assert client.send(admin.SaslHandShakeRequest[1]("PLAIN")).receive().error_code == 0
+    request = admin.SaslAuthenticateRequest[1](f"\0any\0{token}".encode())
+    return int(client.send(request).receive().error_code)
+
+
 def test_an_open_connection_takes_a_new_token_only_of_the_same_person(_: Node) -> None:
     with company() as (issuer, node):
         later = int(time.time()) + 7200
@@ -207,6 +216,9 @@ def test_an_open_connection_takes_a_new_token_only_of_the_same_person(_: Node) -
         assert "error" in link.ask("auth", auth(other))
         renewed = decode("AuthOk", link.ask("auth", auth(second))["auth_ok"])
         assert renewed["expires_us"] == (later + 60) * 10**6
+        kafka = Client(node)
+        codes = [log_in_plainly(kafka, token) for token in (first, second, other)]
+        assert codes == [0, 0, 58]
         with Wire(node, password=first) as wire:
             wire.send(update_secret(second))
             assert wire.file.read(12) == raw(1, struct.pack(">HH", 10, 71), 0)

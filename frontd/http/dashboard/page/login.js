@@ -19,9 +19,9 @@
  *   view: string}} Attempt
  */
 /**
- * A finished login. `renewAt` is by this browser's clock.
+ * A finished login. Its times are by this browser's clock, which may differ from the issuer's.
  * @typedef {{settings: Issuer, metadata: Metadata, subject: string, token: string,
- *   refreshToken?: string, renewAt: number}} Grant
+ *   refreshToken?: string, renewAt: number, endsAt: number}} Grant
  */
 /** @typedef {{access_token: string, id_token?: string, refresh_token?: string}} Tokens */
 
@@ -31,6 +31,7 @@ const GRANT = `grant ${HOME.pathname}`;
 const ANSWER_MS = 10000;
 const RENEW_AFTER = 0.75; // of a token's lifetime
 const RENEW_AGAIN_MS = 5000;
+const TOKEN_AGE_MS = 5000; // a token may be so old when it arrives
 
 /** The issuer has answered with an error of OAuth. */
 class IssuerRefusal extends Error {}
@@ -174,14 +175,15 @@ function chooseToken({ audience }, { access_token, id_token }) {
     : "The issuer's access token is opaque"}. The node needs a JWT for the audience ${audience}`);
 }
 
-/** @param {Omit<Grant, "token" | "renewAt">} login @param {Tokens} tokens */
+/** @param {Omit<Grant, "token" | "renewAt" | "endsAt">} login @param {Tokens} tokens */
 function keep({ settings, metadata, subject, refreshToken }, tokens) {
   const token = chooseToken(settings, tokens);
   const { exp, iat = Date.now() / 1000 } = claimsOf(token) ?? {};
+  const lifetime = (exp - iat) * 1000;
   /** @type {Grant} */
   const next = { settings, metadata, subject, token,
     refreshToken: tokens.refresh_token ?? refreshToken,
-    renewAt: Date.now() + RENEW_AFTER * (exp - iat) * 1000 };
+    renewAt: Date.now() + RENEW_AFTER * lifetime, endsAt: Date.now() + lifetime - TOKEN_AGE_MS };
   sessionStorage.setItem(GRANT, JSON.stringify(next));
 }
 
@@ -275,8 +277,8 @@ export async function renewIfDue() {
 }
 
 /** @param {Grant} login */
-export function hasExpired({ token }) {
-  return claimsOf(token)?.exp * 1000 <= Date.now() + 1000; // the node's clock may be ahead
+export function hasExpired({ endsAt }) {
+  return Date.now() >= endsAt;
 }
 
 // --- logging out ---

@@ -64,6 +64,17 @@ TEST(a_name_has_one_spelling_and_different_names_stay_apart)
     }
 }
 
+TEST(a_claim_needs_a_name_and_a_value)
+{
+    static const char *const wrong[] = {"claim:", "claim:groups", "claim:groups=", "claim:=ops"};
+    LOCAL_BUF(stored);
+    ck_assert_ptr_null(binding_normalize(span_of("claim:a.b=CN=Ops, O=Corp"), &stored));
+    ck_assert_str_eq(buf_text(&stored), "claim:a.b=CN=Ops, O=Corp");
+    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+        ck_assert_ptr_nonnull(binding_normalize(span_of(wrong[i]), &stored));
+    }
+}
+
 TEST(names_that_no_client_can_have_are_refused)
 {
     const char *const names[] = {
