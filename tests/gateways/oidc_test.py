@@ -185,7 +185,7 @@ def test_expiry_and_unbinding_end_the_logins(_: Node) -> None:
         short = issuer.token(groups="staff", exp=time.time() + 5)
         expect_ends(node, short, lambda: None)
         assert user_of(node, short) is None
-        node.adminctl("user", "add", "left", "--rule", "deny sub stream:#")
+        node.adminctl("user", "add", "left", "--rule", "deny sub stream:#", "--force")
         token = issuer.token(**ANN, groups="staff")
         expect_ends(node, token, lambda: node.adminctl("user", "bind", "left", "oidc:u-17"))
         assert user_of(node, token) == "left"

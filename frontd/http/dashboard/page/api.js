@@ -92,11 +92,11 @@ export async function request(names, query = {}, options = {}) {
  * @param {string[]} names @param {Query} query @param {AbortSignal} [signal]
  * @returns {Promise<any>}
  */
-export async function get(names, query = {}, signal = undefined) {
+export async function get(names, query = {}, signal = undefined, patienceMs = ANSWER_MS) {
   const guard = namespaceGuard();
   const late = new AbortController();
   const abort = () => late.abort();
-  const timer = setTimeout(abort, ANSWER_MS);
+  const timer = setTimeout(abort, patienceMs);
   signal?.addEventListener("abort", abort);
   try {
     const answer = await (await request(names, query, { signal: late.signal })).json();

@@ -78,9 +78,11 @@ export async function findIssuer() {
  * @param {string} url @param {Record<string, string>} [form] @returns {Promise<any>}
  */
 async function ask(url, form) {
+  const late = new AbortController();
+  setTimeout(() => late.abort(), ANSWER_MS);
   const response = await fetch(url, {
     ...form && { method: "POST", body: new URLSearchParams(form) },
-    credentials: "omit", redirect: "error", signal: AbortSignal.timeout(ANSWER_MS),
+    credentials: "omit", redirect: "error", signal: late.signal,
   }).catch(() => {
     throw new Error(`The issuer does not answer at ${url}, or does not allow requests from ${
       location.origin} (CORS)`);
@@ -110,7 +112,7 @@ function isSafe(url, issuer) {
  * @param {string | undefined} url @param {string} issuer
  */
 function isAtIssuer(url, issuer) {
-  return URL.canParse(String(url)) && new URL(String(url)).origin === new URL(issuer).origin;
+  return String(url).startsWith(`${new URL(issuer).origin}/`);
 }
 
 /** @param {Issuer} settings @returns {Promise<Metadata>} */

@@ -208,9 +208,12 @@ function outage({ node, address, peers = [] }) {
     links.length > 0 && card("Open this view on another node", h("ul", {}, ...links)));
 }
 
-/** What decides which views and buttons a user gets. @param {Caller} caller */
-function rightsOf({ user: { name, namespace, roles, rules, acls } }) {
-  return JSON.stringify([name, namespace, roles, rules, acls]);
+/**
+ * Return what decides which views and buttons a user gets.
+ * @param {Caller} caller
+ */
+function rightsOf({ user }) {
+  return JSON.stringify([user.name, user.namespace, user.roles, user.rules, user.acls]);
 }
 
 /**
@@ -224,7 +227,7 @@ function watchCaller(first, main, signal) {
   let silences = 0;
   const check = async () => {
     try {
-      caller = await get(["whoami"], { namespace: null }, AbortSignal.timeout(SILENT_MS));
+      caller = await get(["whoami"], { namespace: null }, signal, SILENT_MS);
       silences = 0;
     } catch (error) {
       const refusal = error instanceof Refusal ? error : undefined;
