@@ -8,6 +8,11 @@ enum { CLOCK_STEP_S = 60, TURN_OLD_US = 1000, SOON_PARTS = 20 };
 
 enum { STATE_CONTROL_BYTES_MAX = 8 << 20 };
 
+uint64_t logd_stalled_after_ms(const struct logd *self)
+{
+    return self->options.stalled_after_ms;
+}
+
 struct loop *logd_loop(struct logd *self)
 {
     return self->loop;

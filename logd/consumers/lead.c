@@ -104,6 +104,8 @@ void groups_follow(struct groups *self)
         hosted->ahead = (struct ahead){0};
         hosted->freeze = (struct hosted_freeze){0};
         hosted->still_since_ms = 0;
+        hosted->kafka_members = 0; /* the gateways tell only the leader of changes */
+        progress->error = 0;
         progress->move = NULL;
         progress->noted = 0;
         retry_reset(&progress->retry);

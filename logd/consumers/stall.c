@@ -4,7 +4,7 @@
 
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
-#include "logd/stream/body.h"
+#include "logd/stream/lead.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/removal.h"
 
@@ -53,14 +53,14 @@ void stall_note_acked(struct hosted *hosted, uint64_t count)
 
 static uint64_t limit_ms(const struct groups *self)
 {
-    return stream_logd(self->stream)->options.stalled_after_ms;
+    return logd_stalled_after_ms(stream_logd(self->stream));
 }
 
 /* The time since `at_ms`, as far as this leader has seen it. */
 static uint64_t passed_ms(const struct groups *self, uint64_t at_ms)
 {
     uint64_t now_ms = groups_now_ms(self);
-    return now_ms - min_u64(now_ms, max_u64(at_ms, self->stream->leads_since_ms));
+    return now_ms - min_u64(now_ms, max_u64(at_ms, self->leads_since_ms));
 }
 
 /* The first offset from `at` on that has a record. */

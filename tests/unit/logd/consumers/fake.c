@@ -92,6 +92,13 @@ struct loop *logd_loop(struct logd *self)
     return NULL;
 }
 
+/* tests/gateways/stalled_test.py tests stalls, with real records. */
+uint64_t logd_stalled_after_ms(const struct logd *self)
+{
+    (void) self;
+    return UINT64_MAX;
+}
+
 uint64_t loop_now_ms(const struct loop *self)
 {
     (void) self;
