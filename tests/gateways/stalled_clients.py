@@ -80,11 +80,11 @@ def await_stall(node: Node, stream: str, group: str, cause: str) -> Any:
 
 
 @contextmanager
-def native_holder(node: Node, stream: str, group: str) -> Iterator[None]:
+def native_holder(node: Node, stream: str, group: str, count: int = 3) -> Iterator[None]:
     """The consumer's command waits until its program ends."""
     node.adminctl("stream", "ensure", stream)
     node.adminctl("group", "ensure", stream, group)
-    publish(node, stream)
+    publish(node, stream, count)
     waits = "while kill -0 $PPID 2> /dev/null; do sleep 0.2; done"
     command = node.command("consume", stream, "-g", group, "--exec", waits)
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as program:

@@ -175,6 +175,23 @@ def test_a_pushs_loss_links_to_the_push_and_trims_are_no_events(node: Node) -> N
         page.shows("that the receiver never got")
 
 
+def test_a_mirrors_problem_links_to_the_mirror(node: Node) -> None:
+    node.adminctl("-N", "east", "stream", "ensure", "pay")
+    secret = node.dir / "east.token"
+    secret.touch(0o600)
+    secret.write_text(node.adminctl("-N", "east", "user", "add", "copier", "--role", "read"))
+    source = site(node).replace("http", "railgun")
+    mirror = "--from", source, "--secret-file", str(secret), "--streams", "pay"
+    node.adminctl("-N", "west", "mirror", "ensure", "east", *mirror, "--max-lag", "1s")
+    wait_for(lambda: "pay" in node.adminctl("-N", "west", "stream", "ls"))
+    node.adminctl("-N", "east", "user", "delete", "copier", "--yes", "copier")
+    with browser() as page:
+        page.open(f"{site(node)}/#/")
+        page.click("Open the mirror east")
+        page.wait("location.hash == '#/mirrors/east?namespace=west'")
+        page.shows("pay")
+
+
 if __name__ == "__main__":
     os.environ |= IMPATIENT
     main(globals(), *OPTIONS)

@@ -148,6 +148,22 @@ def test_a_target_of_dead_letters_that_refuses_them_or_is_missing_is_named(node:
         assert check_stalled(node, stream, "work", cause)["target"] == target
 
 
+def test_a_message_that_fails_again_and_again_stalls_its_group(node: Node) -> None:
+    prepare(node, "poison", "--backoff", "1ms,1h")
+    publish(node, "poison", 1)
+    for _ in range(2):
+        settle(node, "poison", "nack", lease(node, "poison"))
+    with native_holder(node, "poison", "work", count=0):
+        assert check_stalled(node, "poison", "work", "retrying")["offset"] == 1
+
+
+def test_a_member_that_asks_for_nothing_is_named(node: Node) -> None:
+    with native_holder(node, "deaf", "work"):
+        await_stall(node, "deaf", "work", "member_holds")
+        node.adminctl("group", "release", "deaf", "work")
+        assert check_stalled(node, "deaf", "work", "not_reading")["connection"]
+
+
 def test_a_push_whose_receiver_fails_is_stalled(node: Node) -> None:
     with failing_push(node, "hooks", "shop"):
         check_stalled(node, "hooks", "shop", "retrying")

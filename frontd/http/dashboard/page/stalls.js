@@ -123,10 +123,15 @@ export function stalledGroups(signal) {
     { title: "Lag", value: (row) => row.lag, format: format.count },
     { title: "Connection",
       cell: ({ stall }) => stall.address && connectionLink(stall, stall.address) },
-    { title: "Remedy", cell: (row) => h("div", { class: "actions" },
-      mayManage && row.stall.cause === "paused" &&
-        button("Resume…", () => resume(pathOf(row)), "small"),
-      ...remedies(pathOf(row), row.stall, mayManage)) },
+    { title: "Remedy", cell: (row) => {
+      const actions = [
+        mayManage && row.stall.cause === "paused" &&
+          button("Resume…", () => resume(pathOf(row)), "small"),
+        ...remedies(pathOf(row), row.stall, mayManage),
+      ];
+      return actions.some(Boolean) ? h("div", { class: "actions" }, ...actions)
+        : sentence(withoutCommands(row.stall.remedy));
+    } },
   ], { sort: "Stalled for", size: 10, key: (row) => `${row.stream}/${row.group}` });
   const box = card("Stalled groups", table.element);
   const frame = live(signal, async () => {
