@@ -125,6 +125,10 @@ static int subscribe_options(struct session *self, const struct frame_view *view
     if (options->prefer_near && options->group.size == 0) {
         return frame_refuse(self, view, ERR_BAD_REQUEST, "prefer_near: for groups only");
     }
+    options->only_watches = subscribe->only_watches != 0;
+    if (options->only_watches && options->group.size != 0) {
+        return frame_refuse(self, view, ERR_BAD_REQUEST, "only_watches: not in a group");
+    }
     options->sticky_by_key = subscribe->sticky_by_key != 0;
     if (options->sticky_by_key && options->group.size == 0) {
         return frame_refuse(self, view, ERR_BAD_REQUEST, "sticky_by_key: for groups only");

@@ -280,6 +280,7 @@ static void subscribe(struct web_call *call)
     LOCAL_BUF(body);
     bool is_sticky = false;
     bool is_near = false;
+    bool only_watches = false;
     uint64_t messages_max = 0;
     size_t policy = 0;
     while (name.size != 0 && policies[policy] != NULL && !span_is(name, policies[policy])) {
@@ -291,6 +292,7 @@ static void subscribe(struct web_call *call)
         web_fail(call, ERR_BAD_REQUEST, "the matcher ends with a dot; in a URL, write # as %23");
     } else if (web_param_flag(call, "sticky", &is_sticky) &&
                web_param_flag(call, "prefer_near", &is_near) &&
+               web_param_flag(call, "only_watches", &only_watches) &&
                web_param_number(call, "max_messages", UINT32_MAX, &messages_max)) {
         call->events = &events;
         call->ends_with_client = true;
@@ -301,7 +303,7 @@ static void subscribe(struct web_call *call)
         VIEW_WRITE(&body, es_subscribe, WITH(group, param(call, "group")),
                    WITH(policy, (uint32_t) policy), WITH(max_messages, (uint32_t) messages_max),
                    WITH(sticky_by_key, is_sticky), .prefer_near = is_near,
-                   WITH(consumer, span_of("http")));
+                   .only_watches = only_watches, WITH(consumer, span_of("http")));
         web_ask(call, CHANNEL, BODY(ES_SUBSCRIBE), buf_span(&body));
     }
 }
@@ -417,7 +419,7 @@ static void reply(struct web_call *call)
 static const struct web_route routes[] = {
     {"POST", "/v1/topics/{topic}", publish, "exchange key", WEB_BODY_IN_PIECES},
     {"GET", "/v1/topics/{topic}", subscribe,
-     "exchange group prefer_near sticky policy max_messages", WEB_VIEWER},
+     "exchange group prefer_near only_watches sticky policy max_messages", WEB_VIEWER},
     {"POST", "/v1/requests/{topic}", request, "exchange key timeout replies", 0},
     {"POST", "/v1/replies/{address}", reply, "key fail", 0},
     {0},

@@ -422,9 +422,25 @@ static __attribute__((noinline)) uint32_t offer_checked(struct subscription *sel
     return taken;
 }
 
+/* A subscriber that only watches gets a request like any other message, so nobody awaits its
+ * reply. */
+static __attribute__((noinline)) void offer_to_watcher(struct subscription *self,
+                                                       const struct run *run)
+{
+    struct span rest = run->messages;
+    struct run message = run_take_one(run, &rest);
+    message.request = 0;
+    (void) offer_checked(self, &message); /* it counts a dropped message */
+    run_release(&message);
+}
+
 uint32_t subscription_offer(struct subscription *self, struct run *run)
 {
     if (is_unwanted_echo(self, run) || is_late_request(self, run)) {
+        return 0;
+    }
+    if (run->request != 0 && self->only_watches) {
+        offer_to_watcher(self, run);
         return 0;
     }
     if (is_checked(self) && (run->count != 1 || !subscription_may_get(self, run->messages))) {

@@ -54,6 +54,7 @@ struct subscription_options {
     bool is_screened;    /* see screen.h */
     struct sieve *sieve; /* taken; see sieve.h */
     bool no_echo;
+    bool only_watches;
     unsigned policy; /* enum subscription_policy */
     uint32_t messages_max;
     uint32_t bytes_max;
@@ -99,8 +100,8 @@ bool subscription_may_get(const struct subscription *self, struct span messages)
 struct run subscription_sort_out(const struct subscription *self, const struct run *run,
                                  struct span *rest);
 /* Give a run to a subscription without a group. Returns how many of its messages were sent or
- * queued. Dropped messages are counted here, including older ones that were dropped to make
- * room. */
+ * queued; 0 for a request to a subscriber that only watches. Dropped messages are counted here,
+ * including older ones that were dropped to make room. */
 uint32_t subscription_offer(struct subscription *self, struct run *run);
 /* Give a run to a member of a group. The member takes messages from the front, as far as it has
  * credit and room. Returns how many. The caller counts those that nobody takes. Only with the

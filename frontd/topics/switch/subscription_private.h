@@ -64,8 +64,9 @@ struct subscription {
     uint32_t bytes_max;
     uint8_t policy; /* enum subscription_policy */
     uint8_t state;
-    bool no_echo;
-    bool is_screened;
+    bool no_echo : 1;
+    bool only_watches : 1;
+    bool is_screened : 1;
     char texts[]; /* the texts of the matchers and the group */
 };
 

@@ -386,6 +386,7 @@ void subscription_open(struct session *session, struct exchange *exchange,
     self->is_screened = options->is_screened;
     subscription_use_sieve(self, options->sieve);
     self->no_echo = options->no_echo;
+    self->only_watches = options->only_watches;
     self->state = SUBSCRIPTION_REGISTERING;
     list_init(&self->of_session);
     if (options->needs_credit) {
