@@ -8,6 +8,13 @@
 
 enum { PAGE_TIMERS = 1000 };
 
+void timers_warn_if_held(const char *stream, const Railgun__TimersState *state)
+{
+    if (span_or_empty(state->held).size != 0) {
+        ctl_note("warning: timers of '%s' are held: %s", stream, state->held);
+    }
+}
+
 int timers_walk(struct ctl *ctl, const char *stream, const char *what, timers_visit_fn *visit,
                 void *ud)
 {
@@ -24,9 +31,8 @@ int timers_walk(struct ctl *ctl, const char *stream, const char *what, timers_vi
         if (result != 0) {
             return result;
         }
-        if (what != NULL && after.size == 0 && page->state != NULL &&
-            span_or_empty(page->state->held).size != 0) {
-            ctl_note("warning: timers of '%s' are held: %s", stream, page->state->held);
+        if (what != NULL && after.size == 0 && page->state != NULL) {
+            timers_warn_if_held(stream, page->state);
         }
         for (size_t i = 0; i < page->n_timers; i++) {
             if (!visit(ud, page->timers[i])) {

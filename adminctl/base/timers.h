@@ -7,6 +7,8 @@
 
 #include "adminctl/base/ctl.h"
 
+void timers_warn_if_held(const char *stream, const Railgun__TimersState *state);
+
 /* Visit the waiting timers, until `visit` returns false. Unless `what` is NULL, a warning says why
  * they do not fire. Returns errors like ask. */
 typedef bool timers_visit_fn(void *ud, const Railgun__TimerInfo *info);

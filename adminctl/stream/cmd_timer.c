@@ -13,7 +13,7 @@
 static uint64_t given_limit = UINT64_MAX;
 static const struct option_spec timer_ls_specs[] = {
     {"limit", 'n', OPTION_NUMBER, &given_limit, "N",
-     "at most N timers of each partition (default: all)"},
+     "at most N timers of each partition; up to 1,000, the next ones (default: all)"},
 };
 
 struct rows {
@@ -35,11 +35,35 @@ static bool add_row(void *ud, const Railgun__TimerInfo *info)
     return true;
 }
 
+/* Add the timers that are due next. Returns false if the server has not listed as many as are
+ * wanted in that order. Then nothing is added, and a walk over all timers reports any error. */
+static bool add_next_rows(struct ctl *ctl, struct rows *rows)
+{
+    LOCAL_MESSAGE(Railgun__TimersOk, page);
+    const Railgun__Timers request = {MESSAGE(timers), .stream = borrowed(ctl->arguments[0]),
+                                     WITH(op, RAILGUN__TIMERS__OP__LIST), WITH(by_due, true),
+                                     WITH(limit, (uint32_t) rows->left)};
+    if (rows->left > UINT32_MAX || ASK_QUIETLY(ctl, &request, &page, NULL) != 0 || !page->by_due ||
+        page->n_timers != rows->left || page->state == NULL) {
+        return false;
+    }
+    timers_warn_if_held(ctl->arguments[0], page->state);
+    for (size_t i = 0; i < page->n_timers; i++) {
+        (void) add_row(rows, page->timers[i]); /* there is room for each */
+    }
+    if (page->state->waiting > page->n_timers) {
+        ctl_note("more timers wait, and are due later: raise --limit to see them");
+    }
+    return true;
+}
+
 static int timer_ls(struct ctl *ctl)
 {
     LOCAL_BUF(columns);
     struct rows rows = {report_list(ctl), given_limit};
-    int result = timers_walk(ctl, ctl->arguments[0], ctl->what, add_row, &rows);
+    int result = add_next_rows(ctl, &rows)
+                     ? 0
+                     : timers_walk(ctl, ctl->arguments[0], ctl->what, add_row, &rows);
     if (result != 0) {
         output_discard(&rows.out);
         return result;

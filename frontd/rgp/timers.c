@@ -278,7 +278,7 @@ static const char *request_problem(const struct timers_view *ask)
     case OP(GET):
         return ask->name.size == 0 ? "name: missing" : NULL;
     case OP(LIST):
-        return NULL;
+        return ask->by_due && ask->after.size != 0 ? "by_due: not with after" : NULL;
     default:
         return "op: must be set, cancel, get or list";
     }
@@ -342,7 +342,7 @@ int handle_timers(struct session *self, const struct frame_view *view, struct pa
     if (asks) {
         LOCAL_BUF(meta);
         VIEW_WRITE(&meta, timers, .stream = ask.stream, .op = ask.op, .name = ask.name,
-                   .after = ask.after, .limit = ask.limit);
+                   .after = ask.after, .limit = ask.limit, .by_due = ask.by_due);
         return pass_to_leader(self, view, &show, table, buf_span(&meta));
     }
     return ask.op == OP(SET)

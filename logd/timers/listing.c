@@ -13,6 +13,7 @@ enum {
     PAGE_BYTES = 128 << 10,
     READ_BYTES_MAX = 16 << 20,
     TOMBSTONE_BYTES = 64, /* what passing one counts */
+    GONE_BYTES = 256,     /* the same for a queued timer that was cancelled or moved */
 };
 
 struct listing {
@@ -59,18 +60,77 @@ static int get(const struct listing *self, struct span name)
     return append_timer(self, record->offset, true);
 }
 
+static bool page_has_room(const struct listing *self, uint64_t read_bytes)
+{
+    return read_bytes < READ_BYTES_MAX && self->out->size < PAGE_BYTES;
+}
+
+/* Return the one of two walks whose next run is due first; NULL if both have ended. */
+static struct timer_walk *earlier_walk(struct timer_walk *one, struct timer_walk *other)
+{
+    const struct timer_run *a = timer_walk_peek(one);
+    const struct timer_run *b = timer_walk_peek(other);
+    if (a == NULL || b == NULL) {
+        return a != NULL ? one : b != NULL ? other : NULL;
+    }
+    return timer_run_is_before(*a, *b) ? one : other;
+}
+
+/* Append up to *left timers from two queues, the next one first. */
+static int append_next(const struct listing *self, const struct timer_queue *one,
+                       const struct timer_queue *other, uint64_t *left)
+{
+    struct timer_walk walks[] = {timer_walk_begin(one), timer_walk_begin(other)};
+    uint64_t read_bytes = 0;
+    int error = 0;
+    for (struct timer_walk *walk;
+         error == 0 && *left != 0 && (walk = earlier_walk(&walks[0], &walks[1])) != NULL;
+         timer_walk_advance(walk)) {
+        uint64_t offset = timer_walk_peek(walk)->offset;
+        const struct key_record *record = key_index_at(self->index, offset);
+        if (record != NULL && record->offset == offset) {
+            error = append_timer(self, offset, false);
+            read_bytes += key_record_bytes(record);
+            --*left;
+        } else {
+            read_bytes += GONE_BYTES;
+        }
+        *left = page_has_room(self, read_bytes) ? *left : 0;
+    }
+    timer_walk_end(&walks[0]);
+    timer_walk_end(&walks[1]);
+    return error;
+}
+
+/* The timers that cannot fire come last. */
+static int list_by_due(const struct listing *self, uint64_t left)
+{
+    static const struct timers none;
+    const struct timers *timers = self->stream->timers != NULL ? self->stream->timers : &none;
+    int error = append_next(self, &timers->one_offs.queue, &timers->schedules.queue, &left);
+    if (error != 0) {
+        return error;
+    }
+    error = append_next(self, &timers->zoneless, &timers->unusable, &left);
+    VIEW_WRITE(self->out, timers_ok, .by_due = true);
+    timers_append_state(self->stream, TIMERS_OK__STATE, self->out);
+    return error;
+}
+
 static int list(const struct listing *self, const struct timers_view *ask)
 {
     uint64_t left = ask->limit != 0 ? min_u64(ask->limit, LIMIT_MAX) : LIMIT_DEFAULT;
     uint64_t from = 0;
     uint64_t read_bytes = 0;
+    if (ask->by_due) {
+        return list_by_due(self, left);
+    }
     if (ask->after.size != 0 && str_to_u64(ask->after, &from) != 0) {
         buf_append_text(self->why, "after: that is not the `next` of an earlier answer");
         return ERR_BAD_REQUEST;
     }
     const struct key_record *record = key_index_at(self->index, from);
-    for (; record != NULL && read_bytes < READ_BYTES_MAX && self->out->size < PAGE_BYTES &&
-           (left != 0 || record->is_tombstone);
+    for (; record != NULL && page_has_room(self, read_bytes) && (left != 0 || record->is_tombstone);
          record = key_index_next(self->index, record)) {
         int error = record->is_tombstone ? 0 : append_timer(self, record->offset, false);
         if (error != 0) {

@@ -75,6 +75,38 @@ struct timer_run timer_queue_pop(struct timer_queue *self)
     return first;
 }
 
+static void walk_reach(struct timer_walk *self, size_t at)
+{
+    if (at < self->queue->count) {
+        timer_queue_push(&self->frontier, (struct timer_run){self->queue->runs[at].due_us, at});
+    }
+}
+
+struct timer_walk timer_walk_begin(const struct timer_queue *queue)
+{
+    struct timer_walk self = {.queue = queue};
+    walk_reach(&self, 0);
+    return self;
+}
+
+const struct timer_run *timer_walk_peek(const struct timer_walk *self)
+{
+    return self->frontier.count != 0 ? &self->queue->runs[self->frontier.runs[0].offset] : NULL;
+}
+
+void timer_walk_advance(struct timer_walk *self)
+{
+    size_t at = timer_queue_pop(&self->frontier).offset;
+    for (size_t i = 1; i <= CHILDREN; i++) {
+        walk_reach(self, at * CHILDREN + i);
+    }
+}
+
+void timer_walk_end(struct timer_walk *self)
+{
+    timer_queue_release(&self->frontier);
+}
+
 /* It goes backwards, because a timer near the end leaves the heap most cheaply. */
 void timer_queue_sweep(struct timer_queue *self, size_t steps, timer_is_gone_fn *is_gone,
                        const void *ud)

@@ -29,6 +29,19 @@ void timer_queue_push(struct timer_queue *self, struct timer_run run);
 /* There must be one. */
 struct timer_run timer_queue_pop(struct timer_queue *self);
 
+/* Visits the runs of a queue in order of due time. The queue must not change meanwhile. */
+struct timer_walk {
+    const struct timer_queue *queue;
+    struct timer_queue frontier; /* each `offset` is a position in `queue` */
+};
+
+struct timer_walk timer_walk_begin(const struct timer_queue *queue);
+/* Returns NULL at the end. */
+const struct timer_run *timer_walk_peek(const struct timer_walk *self);
+/* Pass the run that timer_walk_peek has returned. */
+void timer_walk_advance(struct timer_walk *self);
+void timer_walk_end(struct timer_walk *self);
+
 /* Look at so many more timers, and drop those that are gone. */
 typedef bool timer_is_gone_fn(const void *ud, uint64_t offset);
 void timer_queue_sweep(struct timer_queue *self, size_t steps, timer_is_gone_fn *is_gone,

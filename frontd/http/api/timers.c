@@ -6,7 +6,9 @@
 #include "common/base/err.h"
 #include "common/base/hex.h"
 #include "common/show/timers.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.view.h"
+#include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
 #include "frontd/http/api/change.h"
@@ -69,12 +71,31 @@ static void put_page(struct output *out, const Railgun__TimersOk *page)
     if (next.size != 0) {
         output_text(out, "next", buf_span(&next));
     }
+    if (page->by_due) {
+        output_boolean(out, "by_due", true);
+    }
     output_list(out, "items");
     for (size_t i = 0; i < page->n_timers; i++) {
         output_object(out, NULL);
         show_timer_item(out, page->timers[i]);
         output_end(out);
     }
+}
+
+/* Send the timer in `out`, with the properties of its record if that is an AMQP message. */
+static void respond_with_amqp(struct web_call *call, struct output *out,
+                              const Railgun__Record *timed)
+{
+    LOCAL_BUF(batch);
+    LOCAL_BUF(json);
+    struct batch_record record;
+    scan_pack_field(&batch, RECORD_BATCH__RECORDS, &timed->base);
+    struct span rest = buf_span(&batch);
+    output_render(&out, &json);
+    if (batch_next(&rest, &record) == 1) {
+        api_add_amqp(&json, &record);
+    }
+    web_respond(call, 200, WEB_JSON, buf_span(&json));
 }
 
 static void respond(struct web_call *call, const struct gateway_answer *answer, bool is_page)
@@ -88,6 +109,10 @@ static void respond(struct web_call *call, const struct gateway_answer *answer, 
         web_fail(call, ERR_INTERNAL, "a daemon has sent a malformed answer");
         return;
     }
+    bool shows_amqp = false;
+    if (!web_param_flag(call, "amqp", &shows_amqp)) {
+        return;
+    }
     struct output *out = output_new(OUTPUT_JSON);
     output_object(out, NULL);
     output_text(out, "stream", span_of(web_param(call, "stream")));
@@ -96,7 +121,11 @@ static void respond(struct web_call *call, const struct gateway_answer *answer, 
     } else {
         show_timer(out, ok->timers[0]);
     }
-    api_respond(call, 200, out);
+    if (shows_amqp && ok->timers[0]->record != NULL) { /* only GET of one timer has the parameter */
+        respond_with_amqp(call, out, ok->timers[0]->record);
+    } else {
+        api_respond(call, 200, out);
+    }
 }
 
 void api_timer_respond(struct web_call *call, const struct gateway_answer *answer)
@@ -126,7 +155,9 @@ static void list_timers(struct web_call *call)
     uint8_t cursor[CURSOR_SIZE_MAX];
     struct span after = span_or_empty(web_param(call, "after"));
     uint64_t limit = PAGE_TIMERS;
-    if (!web_param_number(call, "limit", PAGE_TIMERS_MAX, &limit)) {
+    bool is_by_due = false;
+    if (!web_param_number(call, "limit", PAGE_TIMERS_MAX, &limit) ||
+        !web_param_flag(call, "by_due", &is_by_due)) {
         return;
     }
     if (limit == 0) {
@@ -136,6 +167,7 @@ static void list_timers(struct web_call *call)
     } else {
         ask(call, (struct timers_view){.op = RAILGUN__TIMERS__OP__LIST,
                                        .limit = (uint32_t) limit,
+                                       .by_due = is_by_due,
                                        .after = span_make(cursor, after.size / 2)});
     }
 }
@@ -151,8 +183,8 @@ static void cancel_timer(struct web_call *call)
 }
 
 static const struct web_route routes[] = {
-    {"GET", "/v1/streams/{stream}/timers", list_timers, "after limit", 0},
-    {"GET", "/v1/streams/{stream}/timers/{timer}", get_timer, NULL, 0},
+    {"GET", "/v1/streams/{stream}/timers", list_timers, "after limit by_due", 0},
+    {"GET", "/v1/streams/{stream}/timers/{timer}", get_timer, "amqp", 0},
     {"DELETE", "/v1/streams/{stream}/timers/{timer}", cancel_timer, NULL, 0},
     {0},
 };
