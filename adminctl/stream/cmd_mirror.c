@@ -89,7 +89,7 @@ static int start_mirror(struct ctl *ctl, Railgun__Ensure request)
     const char *remedy =
         "The mirror is stored, and keeps trying. To correct it, run this command again.";
     result = result != 0 ? result : survey_wait(ctl, &survey, check_report, remedy);
-    mirror_remarks_show(NULL, buf_span(&survey.remarks)); /* those of new copies change at once */
+    mirror_remarks_print(buf_span(&survey.remarks)); /* those of new copies change at once */
     if (result != 0) {
         return result;
     }

@@ -1,28 +1,19 @@
 /* dlq ls: the dead letters of a group, a stream or a namespace, each with the beginning of its
  * record. A record that cannot be read must not hide its dead letter. */
-#include <stdlib.h>
+#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
-#include "common/show/words.h"
-#include "common/wire/batch.h"
-#include "common/wire/client.view.h"
+#include "common/show/dead_letters.h"
 
 #include "adminctl/base/listing.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
-enum {
-    PAGE_LETTERS = 1000,
-    CELL_BYTES = 40,
-    JSON_BYTES = 1024,
-    READ_BYTES = 256 << 10,
-    GAP_MAX = 32, /* reading so many unwanted records costs as much as another request */
-};
+enum { PAGE_LETTERS = 1000, CELL_BYTES = 40 };
 
 static uint64_t given_after;
 static uint64_t given_limit = UINT64_MAX;
@@ -39,217 +30,48 @@ struct letters {
     int exit_code;    /* of the first group that was left out */
 };
 
-/* A dead letter, and what is shown of its record. */
-struct row {
-    const Railgun__DeadLetter *letter;
-    const char *dlq_stream;
-    /* where the record is sought: first in the dead-letter stream, then in the stream itself */
-    const char *stream;
-    uint64_t offset;
-    bool is_found;
-    uint64_t ts_us; /* of the copy; 0: there is no copy */
-    size_t bytes;
-    struct buf key;
-    struct buf payload;
-};
-
-/* Rows that seek their records, in order of stream and offset. */
-struct search {
-    struct letters *letters;
-    const Railgun__DeadLetters *request;
-    bool seeks_copies;
-    struct row **next;
-    struct row **end;
-};
-
-/* After a repair, the dead-letter stream has used its offsets again. */
-static bool is_copy(const struct search *self, const struct row *row,
-                    const struct batch_record *record)
-{
-    struct span stream = {0};
-    struct span group = {0};
-    struct span offset = {0};
-    struct span rest = record->raw;
-    for (struct span name, value; batch_header_next(&rest, &name, &value) == 1;) {
-        struct span *wanted = span_is(name, "rg-dlq-stream")   ? &stream
-                              : span_is(name, "rg-dlq-group")  ? &group
-                              : span_is(name, "rg-dlq-offset") ? &offset
-                                                               : NULL;
-        if (wanted != NULL && wanted->data == NULL) {
-            *wanted = value;
-        }
-    }
-    uint64_t number = 0;
-    return (self->letters->is_restored || span_is(stream, self->request->stream)) &&
-           span_is(group, self->request->group) && str_to_u64(offset, &number) == 0 &&
-           number == row->letter->offset;
-}
-
-static void take_record(const struct search *self, struct row *row,
-                        const struct batch_record *record, uint64_t ts_us)
-{
-    size_t shown = output_is_json(self->letters->out) ? JSON_BYTES : CELL_BYTES;
-    if (self->seeks_copies && !is_copy(self, row, record)) {
-        return;
-    }
-    row->is_found = true;
-    row->ts_us = self->seeks_copies ? ts_us : 0;
-    row->bytes = record->payload.size;
-    words_begin(&row->key, record->key, shown);
-    words_begin(&row->payload, record->payload, shown);
-}
-
-/* Does this row of the search seek an offset of `stream` below `end`? */
-static bool seeks_below(const struct search *self, struct row *const *row, const char *stream,
-                        uint64_t end)
-{
-    return row != self->end && (*row)->offset < end && strcmp((*row)->stream, stream) == 0;
-}
-
-static void take_page(struct search *self, const char *stream, struct read_ok_view page)
-{
-    struct time_mark_view next_mark = {0};
-    struct batch_record record;
-    uint64_t offset = page.base_offset;
-    uint64_t ts_us = 0;
-    for (uint32_t i = 0; batch_next(&page.batch, &record) == 1; i++, offset++) {
-        uint64_t skip = 0;
-        offset += view_next_number(&page.skips, &skip) ? skip : 0;
-        for (struct span mark; next_mark.after <= i;) {
-            ts_us = next_mark.ts_us;
-            next_mark = view_next_bytes(&page.times, &mark)
-                            ? time_mark_view(mark)
-                            : (struct time_mark_view){.after = UINT32_MAX};
-        }
-        for (; seeks_below(self, self->next, stream, offset + 1); self->next++) {
-            if ((*self->next)->offset == offset) {
-                take_record(self, *self->next, &record, ts_us);
-            }
-        }
-    }
-}
-
-/* Read one page for the next row and those close after it. Returns the offset below which the
- * stream has no further record for a row. */
-static uint64_t read_page(struct search *self, const char *stream)
+/* Send one read of the page, unless its stream is known to be unreadable. */
+static void read_records(struct letters *self, struct dead_page *page, struct dead_page_read read)
 {
     LOCAL_BUF(answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    uint64_t hash = hash_bytes(span_of(stream), 0);
-    if (hash64_get(self->letters->unreadable, hash) != NULL) {
-        return UINT64_MAX;
-    }
-    uint64_t first = (*self->next)->offset;
-    uint64_t last = first;
-    for (struct row **row = self->next; seeks_below(self, row, stream, last + GAP_MAX); row++) {
-        last = (*row)->offset;
-    }
+    uint64_t hash = hash_bytes(span_of(read.stream), 0);
+    bool was_refused = hash64_get(self->unreadable, hash) != NULL;
     Railgun__Start start = {MESSAGE(start), WITH(at, RAILGUN__START__AT__AT_OFFSET),
-                            WITH(offset, first)};
+                            WITH(offset, read.offset)};
     Railgun__Read request = {MESSAGE(read),
-                             .stream = borrowed(stream),
+                             .stream = borrowed(read.stream),
                              .start = &start,
-                             WITH(max_records, (uint32_t) (last - first + 1)),
-                             WITH(max_bytes, READ_BYTES),
+                             WITH(max_records, read.max_records),
+                             WITH(max_bytes, read.max_bytes),
                              WITH(takes_skips, true)};
-    int error = ask_for_bytes(self->letters->ctl, &request.base, &answer, &refusal);
+    int error =
+        was_refused ? ERR_DENIED : ask_for_bytes(self->ctl, &request.base, &answer, &refusal);
     if (error == 0) {
-        struct read_ok_view page = read_ok_view(buf_span(&answer));
-        take_page(self, stream, page);
-        return page.next_offset < page.end_offset ? page.next_offset : UINT64_MAX;
-    }
-    if (error == ERR_OUT_OF_RANGE && refusal != NULL) {
-        return first < refusal->first_offset ? refusal->first_offset : UINT64_MAX;
-    }
-    if (error != ERR_OUT_OF_RANGE && error != ERR_CORRUPT) {
-        (void) hash64_put(self->letters->unreadable, hash, self->letters); /* it is new there */
-        ctl_note("cannot read the records in stream '%s': %s", stream, err_name(error));
-    }
-    return first;
-}
-
-static int compare_places(const void *one, const void *other)
-{
-    const struct row *left = *(struct row *const *) one;
-    const struct row *right = *(struct row *const *) other;
-    int order = strcmp(left->stream, right->stream);
-    return order != 0 ? order : (left->offset > right->offset) - (left->offset < right->offset);
-}
-
-/* Read the copies, or else the original records, for the rows that have no record yet. */
-static void find_records(struct search self, struct row *rows, size_t count)
-{
-    struct row *seeking[PAGE_LETTERS];
-    self.next = self.end = seeking;
-    for (struct row *row = rows; row != rows + count; row++) {
-        row->stream = self.seeks_copies ? row->dlq_stream : self.request->stream;
-        row->offset = self.seeks_copies ? row->letter->dlq_offset : row->letter->offset;
-        if (!row->is_found && row->offset != 0 && row->stream[0] != '\0') {
-            *self.end++ = row;
-        }
-    }
-    qsort(seeking, (size_t) (self.end - seeking), sizeof(seeking[0]), compare_places);
-    while (self.next != self.end) {
-        const struct row *first = *self.next;
-        uint64_t end = max_u64(read_page(&self, first->stream), first->offset + 1);
-        while (seeks_below(&self, self.next, first->stream, end)) {
-            self.next++;
-        }
+        dead_page_take(page, read_ok_view(buf_span(&answer)));
+    } else if (!dead_page_take_error(page, error, refusal != NULL ? refusal->first_offset : 0) &&
+               !was_refused) {
+        (void) hash64_put(self->unreadable, hash, self); /* it is new there */
+        ctl_note("cannot read the records in stream '%s': %s", read.stream, err_name(error));
     }
 }
 
-static void put_beginning(struct output *out, const char *name, const struct buf *text)
-{
-    if (text == NULL) {
-        output_unknown(out, name);
-    } else {
-        output_text(out, name, buf_span(text));
-    }
-}
-
-static void put_row(struct letters *self, const Railgun__DeadLetters *request,
-                    const struct row *row)
-{
-    struct output *out = self->out;
-    const Railgun__DeadLetter *letter = row->letter;
-    const char *state = letter->dlq_offset == 0 ? "dying" : "dead";
-    output_object(out, NULL);
-    output_number(out, "offset", letter->offset);
-    output_text(out, "state", span_of(letter->dlq_offset != 0 && self->is_short ? "" : state));
-    output_number(out, "dlq_offset", letter->dlq_offset);
-    output_text(out, "dlq_stream", span_of(row->dlq_stream));
-    output_text(out, "reason", span_or_empty(letter->reason));
-    output_number(out, "failed", letter->failed);
-    output_number(out, "attempts", letter->attempts);
-    output_text(out, "last_error", span_or_empty(letter->last_error));
-    output_text(out, "stream", span_of(request->stream));
-    output_text(out, "group", span_of(request->group));
-    words_put_time(out, "time", row->ts_us);
-    report_bytes_if(out, "bytes", row->is_found, row->bytes);
-    put_beginning(out, "key", row->is_found ? &row->key : NULL);
-    put_beginning(out, "payload", row->is_found ? &row->payload : NULL);
-    listing_end_row(self->ctl, out);
-}
-
-/* Print the first `count` dead letters of the page. Without a copy, the stream itself may still
- * have the record. */
+/* Print the first `count` dead letters of the answer. */
 static void put_page(struct letters *self, const Railgun__DeadLetters *request,
-                     const Railgun__DeadLettersOk *page, size_t count)
+                     const Railgun__DeadLettersOk *answer, size_t count)
 {
-    struct row *rows = mem_new(count * sizeof(*rows));
-    for (size_t i = 0; i < count; i++) {
-        const Railgun__DeadLetter *letter = page->items[i];
-        const char *dlq_stream = letter->dlq_stream != NULL ? letter->dlq_stream : page->dlq_stream;
-        rows[i] = (struct row){.letter = letter, .dlq_stream = or_empty(dlq_stream)};
+    struct dead_page *page = dead_page_new((struct dead_page_source){
+        request->stream, request->group, answer, count,
+        output_is_json(self->out) ? DEAD_PAGE_JSON_BYTES : CELL_BYTES, self->is_restored});
+    for (struct dead_page_read read; dead_page_next_read(page, &read);) {
+        read_records(self, page, read);
     }
-    find_records((struct search){self, request, .seeks_copies = true}, rows, count);
-    find_records((struct search){self, request, .seeks_copies = false}, rows, count);
     for (size_t i = 0; i < count; i++) {
-        put_row(self, request, &rows[i]);
-        buf_release(&rows[i].key);
-        buf_release(&rows[i].payload);
+        output_object(self->out, NULL);
+        dead_page_show(page, i, self->is_short, self->out);
+        listing_end_row(self->ctl, self->out);
     }
-    mem_free(rows);
+    dead_page_destroy(&page);
 }
 
 static int list_group(struct letters *self, const char *stream, const char *group)

@@ -132,8 +132,8 @@ static int try_ensures(struct trial *self)
                                                   self->ctl->what, or_empty(refusal->detail))
                                      : 0;
         } else if (refusal != NULL || taken != NULL) {
-            mirror_remarks_add(&self->remarks, RAILGUN__REMARK__KIND__MISSING, name,
-                               span_of(refusal != NULL ? or_empty(refusal->detail) : taken));
+            remarks_add(&self->remarks, RAILGUN__REMARK__KIND__MISSING, name,
+                        span_of(refusal != NULL ? or_empty(refusal->detail) : taken));
         } else {
             output_object(self->out, NULL);
             output_text(self->out, "stream", name);
@@ -164,7 +164,7 @@ static int try_all(struct trial *self)
     VIEW_EACH (remark, remark, remarks_view(buf_span(&found)).items) {
         unmatched_add(&names, remark.stream);
         if (!REMARK_IS(remark, PLANNED)) {
-            mirror_remarks_add(&self->remarks, remark.kind, remark.stream, remark.text);
+            remarks_add(&self->remarks, remark.kind, remark.stream, remark.text);
             continue;
         }
         VIEW_WRITE(&self->ensures, ensure_all,
@@ -191,7 +191,7 @@ int mirror_dry_run(struct ctl *ctl, const Railgun__Ensure *request)
     output_list(self.out, "copies");
     int result = try_all(&self);
     output_end(self.out);
-    mirror_remarks_show(self.out, buf_span(&self.remarks));
+    remarks_show(self.out, buf_span(&self.remarks));
     VIEW_EACH (remark, remark, remarks_view(buf_span(&self.remarks)).items) {
         missing += REMARK_IS(remark, MISSING);
     }

@@ -59,9 +59,8 @@ static void take_copy(struct survey *self, Railgun__ListItem item)
         (void) hash64_put(self->alive, hash_bytes(name, 0), self); /* only a set */
     } else if (hash64_get(self->alive, hash_bytes(mirror_topic(name), 0)) != NULL) {
         surplus = *item.copy;
-        surplus.orphaned = is_orphan = false;
-        surplus.has_diverged = surplus.diverged = true;
-        surplus.problem = borrowed("the source's topic no longer has this partition");
+        remarks_mark_surplus(&surplus);
+        is_orphan = false;
         item.copy = &surplus;
     }
     bool is_skipped = self->skips_orphans &&
@@ -179,7 +178,11 @@ int survey_show_remarks(struct output *out, const struct survey *self, bool may_
     mirror_remarks_of_copies(self->ctl, buf_span(&self->orphans), &all);
     mirror_remarks_of_copies(self->ctl, copies, &all);
     int result = mirror_remarks_of_site(self->ctl, copies, may_be_forced, &all);
-    mirror_remarks_show(out, buf_span(&all));
+    if (out != NULL) {
+        remarks_show(out, buf_span(&all));
+    } else {
+        mirror_remarks_print(buf_span(&all));
+    }
     return result;
 }
 

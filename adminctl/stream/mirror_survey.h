@@ -45,7 +45,8 @@ char *mirror_stream(const struct ctl *ctl);
 int survey_look(struct ctl *ctl, struct survey *self);
 /* Is this time later than the first look at the stream? Each leader has its own clock. */
 bool survey_is_fresh(struct survey *self, const struct list_item_view *item, uint64_t time_us);
-/* Show all remarks, see mirror_remarks_show. Returns an exit code. */
+/* Add all remarks to the open object. With `out` NULL, print them as notes. Returns an exit
+ * code. */
 int survey_show_remarks(struct output *out, const struct survey *self, bool may_be_forced);
 
 /* Put into `why` what is still missing. Returns false if waiting cannot help. */
