@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "common/base/minmax.h"
-#include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_show.h"
+#include "common/gateways/exchange_show.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -111,69 +111,30 @@ static int exchange_ls(struct ctl *ctl)
 
 struct destinations {
     struct output *out;
-    struct buf source; /* the exchange's name for AMQP's clients */
+    const Railgun__ExchangeInfo *source;
     bool are_exchanges;
 };
 
 static int put_destination(void *ud, const Railgun__ListItem *item)
 {
     const struct destinations *self = ud;
-    const struct amqp_shown shown = amqp_shown_of(item->name, item->spec);
-    amqp_show_bindings_from(self->out, &shown, self->are_exchanges, buf_span(&self->source));
+    (void) exchange_show_destination(self->out, self->source, item, self->are_exchanges); /* all */
     return 0;
 }
 
-/* A binding is stored with its destination, so all of these are searched. */
-static int put_destinations(struct ctl *ctl, struct output *out, const struct amqp_shown *exchange)
+static int put_destinations(struct ctl *ctl, struct output *out, const Railgun__ExchangeInfo *info)
 {
-    struct destinations self = {.out = out};
+    struct destinations self = {out, info, false};
     const Railgun__List streams = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                                    WITH(routes, true)};
     const Railgun__List exchanges = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
                                      WITH(details, true)};
-    amqp_name_decode(&self.source, span_or_empty(exchange->native),
-                     span_or_empty(exchange->gateway));
     output_list(out, "destinations");
     int result = namespaces_walk(ctl, &streams, ctl->what, put_destination, &self);
     self.are_exchanges = true;
     if (result == 0) {
         result = namespaces_walk(ctl, &exchanges, ctl->what, put_destination, &self);
     }
-    output_end(out);
-    buf_release(&self.source);
-    return result;
-}
-
-static int put_info(struct ctl *ctl, struct output *out, const Railgun__ExchangeInfo *info)
-{
-    LOCAL_BUF(name);
-    struct amqp_shown shown = {.native = info->name};
-    if (info->spec != NULL) {
-        shown.gateway = info->spec->gateway;
-        shown.bindings = info->spec->bindings;
-    }
-    amqp_show_name(&name, &shown);
-    output_object(out, NULL);
-    output_text(out, "name", listing_is_short(ctl) ? buf_span(&name) : span_or_empty(info->name));
-    report_columns(out, &info->base, "version");
-    output_text(out, "description",
-                span_of(info->spec != NULL && info->spec->description != NULL
-                            ? info->spec->description
-                            : ""));
-    report_columns(
-        out, &info->base,
-        "created=created_us:time_if_set frontds routerds subscriptions matchers live_topics "
-        "published unmatched refused matched delivered dropped queued requests");
-    output_list(out, "groups");
-    for (size_t i = 0; i < info->n_groups; i++) {
-        const Railgun__EsGroupInfo *group = info->groups[i];
-        output_object(out, NULL);
-        report_columns(out, &group->base, "name members sticky_by_key");
-        output_end(out);
-    }
-    output_end(out);
-    (listing_is_short(ctl) ? amqp_show_fields : amqp_show)(out, &shown);
-    int result = amqp_show_type(&shown).size != 0 ? put_destinations(ctl, out, &shown) : 0;
     output_end(out);
     return result;
 }
@@ -184,7 +145,7 @@ static int exchange_info(struct ctl *ctl)
 
     const char *name = or_empty(ctl->arguments[0]);
     Railgun__Describe request = {MESSAGE(describe), .name = borrowed(name),
-                                 WITH(kind, RAILGUN__KIND__KIND_EXCHANGE)};
+                                 WITH(kind, RAILGUN__KIND__KIND_EXCHANGE), WITH(implied, true)};
     int result = ASK(ctl, &request, ctl->what, &answer);
     if (result != 0) {
         return result;
@@ -192,8 +153,10 @@ static int exchange_info(struct ctl *ctl)
     if (answer->exchange == NULL) {
         return ctl_fail(ctl, RG_ERR_PROTOCOL, "the answer is incomplete", "cannot %s", ctl->what);
     }
-    struct output *out = output_new(ctl->format);
-    result = put_info(ctl, out, answer->exchange);
+    struct output *out = report_object(ctl);
+    if (exchange_show(out, answer->exchange, listing_is_short(ctl))) {
+        result = put_destinations(ctl, out, answer->exchange);
+    }
     if (result != 0) {
         output_discard(&out);
         return result;
@@ -201,8 +164,9 @@ static int exchange_info(struct ctl *ctl)
     listing_set_form(ctl,
                      "name:? description:? type flags arguments:? policy:? "
                      "subscriptions:n live_topics:n published:n delivered:n "
-                     "unmatched:n dropped:n refused:n? queued:n? requests:n? groups:? bindings "
-                     "destinations");
+                     "unmatched:n dropped:n refused:n? queued:n? requests:n? amqp_published:n? "
+                     "amqp_unroutable:n? last_unroutable:t? last_unroutable_key:? groups:? "
+                     "bindings destinations");
     return report_end(&out);
 }
 

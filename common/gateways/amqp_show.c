@@ -11,6 +11,8 @@
 #include "common/gateways/amqp_queue.h"
 #include "common/gateways/amqp_text.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/show/words.h"
+#include "common/wire/message.h"
 
 struct amqp_shown amqp_shown_of(const char *native, const Railgun__StreamSpec *spec)
 {
@@ -107,6 +109,16 @@ static void add_as(struct output *out, const char *name, struct span value,
     output_text(out, name, buf_span(&text));
 }
 
+/* The name that requests use for this exchange of a binding. */
+static void add_native_name(struct output *out, struct span exchange)
+{
+    LOCAL_BUF(native);
+    if (exchange.size != 0) {
+        amqp_name_encode(&native, exchange);
+    }
+    output_json_text(out, "native", buf_span(&native));
+}
+
 static void add_declared(struct output *out, const struct amqp_shown *self)
 {
     LOCAL_BUF(room);
@@ -143,6 +155,7 @@ void amqp_show_fields(struct output *out, const struct amqp_shown *self)
     while (amqp_binding_next(&lines, &room, &binding)) {
         output_object(out, NULL);
         add_as(out, "exchange", binding.source, put_text);
+        add_native_name(out, binding.source);
         add_as(out, "key", binding.key, put_text);
         add_as(out, "arguments", binding.arguments, put_table);
         output_end(out);
@@ -172,17 +185,19 @@ void amqp_show_item(struct output *out, const Railgun__ListItem *item)
     }
 }
 
-void amqp_show_bindings_from(struct output *out, const struct amqp_shown *self, bool is_exchange,
-                             struct span source)
+size_t amqp_show_bindings_from(struct output *out, const struct amqp_shown *self, bool is_exchange,
+                               struct span source)
 {
     LOCAL_BUF(room);
     LOCAL_BUF(name);
     struct span lines = span_or_empty(self->bindings);
+    size_t count = 0;
     amqp_show_name(&name, self);
     for (struct amqp_binding binding; amqp_binding_next(&lines, &room, &binding);) {
         if (span_equal(binding.source, source)) {
             output_object(out, NULL);
             output_text(out, "destination", buf_span(&name));
+            output_json_text(out, "native", span_or_empty(self->native));
             output_text(out, "kind",
                         span_of(is_exchange      ? "exchange"
                                 : self->is_queue ? "queue"
@@ -190,7 +205,23 @@ void amqp_show_bindings_from(struct output *out, const struct amqp_shown *self, 
             add_as(out, "key", binding.key, put_text);
             add_as(out, "arguments", binding.arguments, put_table);
             output_end(out);
+            count++;
         }
+    }
+    return count;
+}
+
+void amqp_show_traffic(struct output *out, const Railgun__ExchangeInfo *info)
+{
+    if (info->has_amqp_published) {
+        output_number(out, "amqp_published", info->amqp_published);
+        output_number(out, "amqp_unroutable", info->amqp_unroutable);
+    }
+    if (info->last_unroutable_us != 0) {
+        words_put_time(out, "last_unroutable", info->last_unroutable_us);
+    }
+    if (info->has_last_unroutable_key) {
+        add_as(out, "last_unroutable_key", bytes_of(info->last_unroutable_key), put_text);
     }
 }
 

@@ -31,9 +31,13 @@ void amqp_show_fields(struct output *out, const struct amqp_shown *self);
 void amqp_show(struct output *out, const struct amqp_shown *self);
 /* amqp_show for the item of a list, only in JSON. */
 void amqp_show_item(struct output *out, const Railgun__ListItem *item);
-/* Add a row for each binding from the exchange `source` to this queue, stream or exchange. */
-void amqp_show_bindings_from(struct output *out, const struct amqp_shown *self, bool is_exchange,
-                             struct span source);
+/* Add a row for each binding from the exchange `source` to this queue, stream or exchange.
+ * Returns their number. */
+size_t amqp_show_bindings_from(struct output *out, const struct amqp_shown *self, bool is_exchange,
+                               struct span source);
+
+/* Add what AMQP's clients have published to the exchange, unless the server has not said that. */
+void amqp_show_traffic(struct output *out, const Railgun__ExchangeInfo *info);
 
 /* --- messages --- */
 

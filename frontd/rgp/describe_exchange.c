@@ -5,6 +5,8 @@
 
 #include "common/base/err.h"
 #include "common/base/name.h"
+#include "common/gateways/amqp_exchange.h"
+#include "common/gateways/amqp_names.h"
 #include "common/wire/bindings.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
@@ -18,6 +20,7 @@
 #include "frontd/topics/neighbours/neighbours.h"
 #include "frontd/topics/routers/routers.h"
 #include "frontd/topics/routes/routes.h"
+#include "frontd/topics/routes/traffic.h"
 #include "frontd/session/auth.h"
 
 enum { INFO_TIMEOUT_MS = 500, ALL_MAX = 32 };
@@ -34,16 +37,37 @@ static void info_append(struct buf *out, const struct exchange *exchange)
                WITH(requests, counts->requests), WITH(refused, counts->refused));
 }
 
-/* Returns 0 or an error of exchanges_ref. */
+static void traffic_append(struct buf *out, const struct frontd *frontd, struct span namespace_,
+                           struct span name)
+{
+    LOCAL_BUF(known_as);
+    const struct catalog_exchange *stored =
+        name.size != 0 ? catalog_find_exchange(frontd->catalog, namespace_, name) : NULL;
+    amqp_name_decode(&known_as, name,
+                     stored != NULL ? exchange_spec_view(stored->spec).gateway : span_of(""));
+    const struct traffic_counts *counts =
+        traffic_find(exchanges_traffic(frontd->exchanges), namespace_, buf_span(&known_as));
+    if (counts != NULL) {
+        VIEW_WRITE(out, exchange_info, .amqp_published = counts->published,
+                   .amqp_unroutable = counts->unroutable,
+                   .last_unroutable_us = counts->last_unroutable_us,
+                   .last_unroutable_key = buf_span(&counts->last_unroutable_key));
+    }
+}
+
+/* Returns 0 or an error of exchanges_ref. An implied exchange of AMQP is always found. */
 static int info_of(struct frontd *frontd, struct span namespace_, struct span name, struct buf *out)
 {
     struct exchange *exchange = NULL;
+    struct amqp_declared implied;
     int result = exchanges_ref(frontd->exchanges, namespace_, name, &exchange);
-    if (result != 0) {
+    if (result == 0) {
+        info_append(out, exchange);
+        exchanges_unref(frontd->exchanges, &exchange);
+    } else if (result != ERR_NOT_FOUND || !amqp_exchange_implied(name, &implied)) {
         return result;
     }
-    info_append(out, exchange);
-    exchanges_unref(frontd->exchanges, &exchange);
+    traffic_append(out, frontd, namespace_, name);
     return 0;
 }
 
@@ -89,6 +113,8 @@ static void sum_add(struct buf *total, struct span info)
 {
     struct exchange_info_view before = exchange_info_view(buf_span(total));
     struct exchange_info_view part = exchange_info_view(info);
+    const struct exchange_info_view *later =
+        part.last_unroutable_us > before.last_unroutable_us ? &part : &before;
     struct exchange_info_view sum = {
         WITH(live_topics, before.live_topics + part.live_topics),
         WITH(published, before.published + part.published),
@@ -99,10 +125,14 @@ static void sum_add(struct buf *total, struct span info)
         WITH(queued, before.queued + part.queued),
         WITH(requests, before.requests + part.requests),
         WITH(refused, before.refused + part.refused),
+        WITH(amqp_published, before.amqp_published + part.amqp_published),
+        WITH(amqp_unroutable, before.amqp_unroutable + part.amqp_unroutable),
+        .last_unroutable_us = later->last_unroutable_us,
+        .last_unroutable_key = later->last_unroutable_key,
         .frontds = before.frontds + 1,
     };
-    buf_reset(total);
-    exchange_info_view_write(total, &sum);
+    LOCAL_BUF(bytes);
+    buf_set(total, exchange_info_view_write(&bytes, &sum));
 }
 
 /* Answer the client. Its request has kept the parts of the catalogue and of the routerd. */
@@ -111,7 +141,11 @@ static void exchange_answer(struct request *asker, struct span parts)
     LOCAL_BUF(body);
     size_t info = pb_begin(&body, DESCRIBE_OK__EXCHANGE);
     buf_append(&body, buf_span(&asker->keep));
-    buf_append(&body, parts);
+    /* A routing key belongs to a message, which rules may hide from this client. */
+    const struct session *client = asker->session;
+    bool reads_all =
+        client != NULL && client->who.rules == NULL && (client->who.verbs & ACCESS_SUB) != 0;
+    pb_append_without(&body, parts, reads_all ? 0 : EXCHANGE_INFO__LAST_UNROUTABLE_KEY);
     VIEW_WRITE(&body, exchange_info, WITH(routerds, routers_ready_count(asker->frontd->routers)));
     pb_end(&body, info);
     session_answer(asker, RAILGUN__FRAME__BODY_DESCRIBE_OK, buf_span(&body));
@@ -181,7 +215,16 @@ int describe_exchange(struct session *self, const struct frame_view *view, struc
     }
     const struct catalog_exchange *stored =
         name.size != 0 ? catalog_find_exchange(frontd->catalog, self->namespace_, name) : NULL;
-    if (stored != NULL && !auth_sees_exchange(self, stored)) {
+    LOCAL_BUF(implied_spec);
+    struct catalog_exchange unstored = {.namespace_ = self->namespace_, .name = name};
+    struct amqp_declared implied;
+    if (stored == NULL && describe_view(view->body).implied &&
+        amqp_exchange_implied(name, &implied)) {
+        amqp_exchange_put_spec(&implied_spec, &implied);
+        unstored.spec = buf_span(&implied_spec);
+        stored = &unstored;
+    }
+    if (stored != NULL ? !auth_sees_exchange(self, stored) : name.size != 0) {
         return describe_refuse(self, view, name, ERR_NOT_FOUND);
     }
     result = gathering_begin(self, view, exchange_answer, &gathering);

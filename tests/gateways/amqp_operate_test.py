@@ -94,7 +94,9 @@ def test_queues_and_exchanges_are_shown_and_named_as_their_clients_do(node: Node
         info = at_terminal(node, "stream", "info", "mail@ä")
         assert "ready 2 held 1 consumers 0" in info and "Shop:Orders order.*" in info, info
         amqp = json.loads(node.adminctl("stream", "info", "mail@ä", "-o", "json"))["amqp"]
-        assert amqp["bindings"] == [{"exchange": "Shop:Orders", "key": "order.*", "arguments": ""}]
+        native = json.loads(node.adminctl("es", "info", "Shop:Orders", "-o", "json"))["name"]
+        assert amqp["bindings"] == [
+            {"exchange": "Shop:Orders", "native": native, "key": "order.*", "arguments": ""}]
         assert " amqp " in node.adminctl("connection", "ls")
         assert node.adminctl("read", "mail@ä") == "pear\n" * 3
         assert node.adminctl("read", "mail@ä", "-f", "%h").isprintable()

@@ -12,6 +12,8 @@
 #include "common/run/log.h"
 
 #include "frontd/amqp/core/topology.h"
+#include "frontd/topics/routes/exchange.h"
+#include "frontd/topics/routes/traffic.h"
 
 enum { PATIENCE_MS = 30000 }; /* only with confirms: other publishes wait for ever */
 
@@ -104,6 +106,9 @@ void amqp_publish_end(struct amqp_command *command, enum amqp_outcome outcome)
     bool is_refused = outcome == AMQP_REFUSED;
     *self->client->amqp->refused += is_refused;
     *self->client->amqp->unroutable += outcome == AMQP_UNROUTABLE;
+    traffic_count(exchanges_traffic(self->client->gateway.frontd->exchanges),
+                  self->client->gateway.session->namespace_, command->sending.message.exchange,
+                  command->sending.message.key, outcome == AMQP_UNROUTABLE);
     self->has_refusal |= is_refused;
     /* A commit fails by itself. A direct reply may be lost anyway. */
     if (is_refused && command->sending.error != ERR_QUOTA && command->sending.error != 0 &&

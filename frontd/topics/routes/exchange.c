@@ -11,6 +11,7 @@
 #include "frontd/catalog/catalog.h"
 #include "frontd/base/frontd.h"
 #include "frontd/topics/routes/routes.h"
+#include "frontd/topics/routes/traffic.h"
 
 enum {
     EXCHANGES_MAX = 10000,
@@ -35,6 +36,7 @@ struct exchanges {
     struct list idle;
     struct wheel_timer timer;
     struct exchange_counts forgotten; /* sums of the exchanges that were forgotten */
+    struct traffic *traffic;
 };
 
 static struct exchange_node *exchange_node_of(struct exchange *exchange)
@@ -71,6 +73,7 @@ struct exchanges *exchanges_new(struct owner *owner, struct frontd *frontd,
     self->frontd = frontd;
     self->on_gone = on_gone;
     self->by_key = owner_hash(owner, mem_free);
+    self->traffic = traffic_new(owner);
     list_init(&self->idle);
     owner_timer(owner, &self->timer, exchanges_look, self);
     return self;
@@ -237,6 +240,7 @@ void exchanges_catalog_changed(struct exchanges *self)
     if (!catalog_is_known(self->frontd->catalog)) {
         return;
     }
+    traffic_forget_deleted(self->traffic, self->frontd->catalog);
     WALK_EACH (struct exchange, exchange, exchanges_next, self) {
         struct exchange_node *node = exchange_node_of(exchange);
         struct span spec = {0};
@@ -253,6 +257,11 @@ void exchanges_catalog_changed(struct exchanges *self)
         self->on_gone(self->frontd->subscriptions, exchange, ERR_NOT_FOUND);
         exchanges_forget_counts(self, exchange);
     }
+}
+
+struct traffic *exchanges_traffic(const struct exchanges *self)
+{
+    return self->traffic;
 }
 
 const struct exchange_counts *exchanges_forgotten(const struct exchanges *self)

@@ -68,6 +68,8 @@ void exchanges_catalog_changed(struct exchanges *self);
 /* Forget exchanges that have been unused for a minute. `now_ms` is the current time. A timer calls
  * this; public for tests. */
 void exchanges_forget_idle(struct exchanges *self, uint64_t now_ms);
+/* The counters of traffic.h. */
+struct traffic *exchanges_traffic(const struct exchanges *self);
 /* Sums of the counters of forgotten exchanges, so that totals never decrease. */
 const struct exchange_counts *exchanges_forgotten(const struct exchanges *self);
 /* Iterate: start with *cursor = 0; NULL at the end. */
