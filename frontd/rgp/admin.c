@@ -399,6 +399,27 @@ static const char *choose(struct admin *self, const struct session *session,
                       "undelete --id` or `adminctl stream delete --now --id`";
 }
 
+/* Why undeleting these partitions would mix two topics, or split one; NULL: it would not. */
+static const char *undelete_problem(const struct admin *self, const struct session *session,
+                                    const struct listed_topic *topic)
+{
+    char room[NAME_SIZE_MAX];
+    struct span as = undelete_view(buf_span(&self->body)).new_name;
+    for (uint32_t i = 0, at = 0; i < topic->count; i++) {
+        bool is_chosen = at < self->count && self->parts[at].number == i;
+        struct span name = is_chosen && as.size != 0 ? as : topic->name;
+        bool lives = session_stream(session, kafka_partition_name(name, i, room)) != NULL;
+        at += is_chosen;
+        if (lives && is_chosen) {
+            return "another stream has the name of one of the topic's partitions: give a new name";
+        }
+        if (lives && as.size != 0) {
+            return "some partitions of the topic are not deleted, so it cannot get a new name";
+        }
+    }
+    return NULL;
+}
+
 /* Check that the client may change each partition, before any is changed. Returns a frame
  * result. */
 static int check_parts(struct admin *self, struct session *session, const struct frame_view *view)
@@ -495,7 +516,12 @@ static int begin(struct session *session, const struct frame_view *view,
         problem = "a partition is deleted, and would come back with its old position: undelete it "
                   "first, or seek in each of the others";
     }
-    int result = problem != NULL ? frame_refuse(session, view, ERR_BAD_REQUEST, problem)
+    int error = ERR_BAD_REQUEST;
+    if (problem == NULL && is_whole && self->type == BODY(UNDELETE)) {
+        problem = undelete_problem(self, session, &topic);
+        error = ERR_STREAM_CHANGED;
+    }
+    int result = problem != NULL ? frame_refuse(session, view, error, problem)
                                  : check_parts(self, session, view);
     if (result == 0) {
         result = errand_begin(&self->errand, session, view, first_step(self, stream), release);
@@ -536,6 +562,22 @@ static bool needs_errand(const struct session *session, uint32_t type, const str
            admin_kafka_problem(session, type, head->op, stream, head->group) != NULL;
 }
 
+/* The deleted stream that an Undelete names by its ID, or else the last one of the name. */
+static const struct catalog_stream *deleted_stream_of(const struct session *session, uint32_t type,
+                                                      const struct head *head)
+{
+    const struct catalog *catalog = session->frontd->catalog;
+    if (type == BODY(UNDELETE) && head->pin.size != 0) {
+        WALK_EACH (const struct catalog_stream, each, catalog_next_deleted, catalog) {
+            if (span_equal(head->pin, uuid_span(&each->id)) && span_equal(each->name, head->name) &&
+                span_equal(each->namespace_, session->namespace_)) {
+                return each;
+            }
+        }
+    }
+    return catalog_find_deleted(catalog, session->namespace_, head->name);
+}
+
 int admin_await_catalog(struct session *session, const struct frame_view *view)
 {
     const struct frontd *frontd = session->frontd;
@@ -573,7 +615,7 @@ int admin_take(struct session *session, const struct frame_view *view)
     const struct catalog_stream *stream =
         view->field != BODY(UNDELETE) ? session_stream(session, head.name) : NULL;
     if (stream == NULL && head.is_for_deleted) {
-        stream = catalog_find_deleted(frontd->catalog, session->namespace_, head.name);
+        stream = deleted_stream_of(session, view->field, &head);
     }
     if (stream == NULL || !needs_errand(session, view->field, &head, stream)) {
         return 0;
