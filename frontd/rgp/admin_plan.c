@@ -207,7 +207,10 @@ static void plan_stream_deletion(struct plan *plan, const char *kind, bool is_fo
     if (is_for_good || totals.grace_ms == 0) {
         SAY(plan, "This cannot be undone.");
     } else {
-        SAY(plan, "For %s, adminctl stream undelete brings it back.", PERIOD_TEXT(totals.grace_ms));
+        SAY(plan,
+            "For %s, it can be undeleted: on the page of streams, or with adminctl stream "
+            "undelete.",
+            PERIOD_TEXT(totals.grace_ms));
     }
 }
 

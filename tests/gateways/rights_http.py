@@ -63,7 +63,7 @@ def row(route: str, need: Need, query: str = "", body: str = "", shows: str = ""
     def send(link: Link, target: Target) -> bool:
         words = {"stream": target.stream, "group": target.group, "receipt": link.receipt}
         words |= {"topic": target.name, "address": target.name, "key": "k", "id": "0", "file": "f"}
-        words["timer"] = "t"
+        words |= {"timer": "t", "node": "9", "mirror": "m"}
         if "ticket" in query:
             words["ticket"] = json.loads(link.ask("POST", "/v1/tickets")[1])["ticket"]
         status, text = link.ask(method, (path + query).format_map(words), body.format_map(words))
@@ -89,6 +89,7 @@ row(f"DELETE {STREAM}/timers/{{timer}}", stream("pub"))
 row(f"DELETE {STREAM}/records, to erase", stream("manage"), "?key=k&erase=true")
 row(f"GET {STREAM}/erasures", stream("manage"))
 row(f"POST {STREAM}/purge", stream("manage"), "?before=1")
+row(f"POST {STREAM}/undelete", stream("manage"))
 for thing, right in (STREAM, stream), (GROUP, group):
     row(f"GET {thing}", sees)
     row(f"GET {thing}/history", sees)
@@ -110,6 +111,7 @@ row(f"POST {GROUP}/pause", group("manage"))
 row(f"POST {GROUP}/resume", group("manage"))
 row(f"POST {GROUP}/seek", group("manage"), "?to=first")
 row(f"GET {GROUP}/dead-letters", group("manage"))
+row(f"GET {GROUP}/dead-letters/records", group("manage"))
 row(f"POST {GROUP}/dead-letters/replay", group("manage"), "?offsets=all")
 row(f"POST {GROUP}/dead-letters/drop", group("manage"), "?offsets=all")
 
@@ -122,10 +124,14 @@ row("POST /v1/replies/{address}", topic("pub"), body="x")
 row("GET /v1/can-i", stream("pub"), "?verb=pub&resource=stream:{stream}", shows='"allowed": true')
 row("GET /v1/users", role("root"))
 row("DELETE /v1/connections/{id}", OPERATOR)
+row("POST /v1/nodes/{node}/drain", OPERATOR)
+row("POST /v1/nodes/{node}/undrain", OPERATOR)
 for page in "cluster cluster/plan daemons daemons/history connections".split():
     row(f"GET /v1/{page}", OPERATOR)
 for page in "topics exchanges exchanges/history namespaces whoami health openapi.json".split():
     row(f"GET /v1/{page}", anybody)
+for page in "exchanges/info deleted-streams mirrors/{mirror}/remarks".split():
+    row(f"GET /v1/{page}", anybody)  # they leave out what the user may not see
 row("GET /v1/socket", anybody)  # it carries native frames, with their own Hello
 row("POST /v1/tickets", anybody)
 row("OPTIONS /v1/health", anybody)

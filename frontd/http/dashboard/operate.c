@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/gateways/amqp_show.h"
+#include "common/gateways/deleted_topics.h"
 #include "common/show/position.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -14,6 +15,9 @@
 
 #include "frontd/http/api/change.h"
 #include "frontd/http/api/records.h"
+#include "frontd/http/dashboard/dead_records.h"
+#include "frontd/http/dashboard/exchange_info.h"
+#include "frontd/http/dashboard/mirror_remarks.h"
 
 enum { STATUS_OK = 200, LIMIT_MAX = 10000, CHANNEL = 1 };
 
@@ -120,6 +124,27 @@ static void describe(struct web_call *call, Railgun__Kind kind, const char *para
     pb_append_varint(&body, DESCRIBE__KIND, kind);
     put_text(&body, DESCRIBE__NAME, call, parameter);
     ask(call, BODY(DESCRIBE), &body);
+}
+
+static void change_node(struct web_call *call, Railgun__Cluster__Op op)
+{
+    LOCAL_BUF(body);
+    bool is_forced = false;
+    if (web_param_flag(call, "force", &is_forced)) {
+        VIEW_WRITE(&body, cluster, WITH(op, op), .force = is_forced, .can_wait = true);
+        put_number(&body, CLUSTER__NODE, call, "node", UINT32_MAX);
+        ask(call, BODY(CLUSTER), &body);
+    }
+}
+
+static void post_drain(struct web_call *call)
+{
+    change_node(call, RAILGUN__CLUSTER__OP__DRAIN_NODE);
+}
+
+static void post_undrain(struct web_call *call)
+{
+    change_node(call, RAILGUN__CLUSTER__OP__UNDRAIN_NODE);
 }
 
 static void get_daemons(struct web_call *call)
@@ -253,6 +278,79 @@ static void post_purge(struct web_call *call)
     }
     put_stream_id(&body, PURGE__STREAM_ID, call);
     ask(call, BODY(PURGE), &body);
+}
+
+/* If the deleted stream is an AMQP queue, add the name that its clients use. */
+static void put_queue_name(struct output *out, const struct session *session, const char *name)
+{
+    const struct catalog_stream *stream =
+        catalog_find_deleted(session->frontd->catalog, session->namespace_, span_or_empty(name));
+    LOCAL_BUF(gateway);
+    LOCAL_BUF(shown);
+    if (stream != NULL && stream_spec_view(stream->spec).queue) {
+        buf_append(&gateway, stream_spec_view(stream->spec).gateway);
+        amqp_show_name(&shown, &(struct amqp_shown){name, buf_text(&gateway), .is_queue = true});
+        output_text(out, "queue", buf_span(&shown));
+    }
+}
+
+static void on_deleted_streams(struct web_call *call, const struct gateway_answer *answer)
+{
+    LOCAL_MESSAGE(Railgun__ListOk, page);
+    if (answer->type != BODY(LIST_OK) ||
+        !api_is_unpacked(call, SCAN_UNPACK(answer->body, railgun__list_ok, &page))) {
+        return;
+    }
+    struct output *out = output_new(OUTPUT_JSON);
+    output_object(out, NULL);
+    output_list(out, "items");
+    deleted_topics_sort(page);
+    for (size_t at = 0; at < page->n_items;) {
+        const struct deleted_row row = deleted_topics_next(page, &at);
+        if (row.item.timers_of == NULL) { /* a table of timers comes back with its stream */
+            output_object(out, NULL);
+            deleted_topics_show(out, &row);
+            put_queue_name(out, call->session, row.item.name);
+            output_end(out);
+        }
+    }
+    output_end(out);
+    output_boolean(out, "more", page->more);
+    api_respond(call, STATUS_OK, out);
+}
+
+static void get_deleted_streams(struct web_call *call)
+{
+    static const struct web_events events = {.on_answer = on_deleted_streams};
+    LOCAL_BUF(body);
+    call->events = &events;
+    web_ask(call, 0, BODY(LIST),
+            VIEW_WRITE(&body, list, WITH(kind, RAILGUN__KIND__KIND_STREAM), .deleted = true,
+                       .prefix = span_or_empty(web_param(call, "prefix")), .limit = LIMIT_MAX));
+}
+
+static void on_undeleted(struct web_call *call, const struct gateway_answer *answer)
+{
+    const char *name = web_param(call, "as");
+    if (answer->type == BODY(UNDELETE_OK)) {
+        struct output *out = output_new(OUTPUT_JSON);
+        output_object(out, NULL);
+        output_text(out, "stream", span_of(name != NULL ? name : web_param(call, "stream")));
+        output_text(out, "result", span_of("undeleted"));
+        api_respond(call, STATUS_OK, out);
+    }
+}
+
+static void post_undelete(struct web_call *call)
+{
+    static const struct web_events events = {.on_answer = on_undeleted};
+    LOCAL_BUF(body);
+    call->events = &events;
+    put_text(&body, UNDELETE__NAME, call, "stream");
+    put_stream_id(&body, UNDELETE__STREAM_ID, call);
+    VIEW_WRITE(&body, undelete, .new_name = span_or_empty(web_param(call, "as")),
+               .scope = RAILGUN__SCOPE__SCOPE_TOPIC);
+    web_ask(call, 0, BODY(UNDELETE), buf_span(&body));
 }
 
 /* --- groups --- */
@@ -407,11 +505,17 @@ static void get_events(struct web_call *call)
 static const struct web_route routes[] = {
     {"GET", "/v1/cluster", get_cluster, "daemons", 0},
     {"GET", "/v1/cluster/plan", get_plan, NULL, 0},
+    {"POST", "/v1/nodes/{node}/drain", post_drain, "force", 0},
+    {"POST", "/v1/nodes/{node}/undrain", post_undrain, NULL, 0},
     {"GET", "/v1/daemons", get_daemons, NULL, 0},
     {"GET", "/v1/connections", get_connections, "search", 0},
     {"DELETE", "/v1/connections/{id}", delete_connection, NULL, 0},
     {"GET", "/v1/topics", get_topics, "exchange", 0},
     {"GET", "/v1/exchanges", get_exchanges, "after limit", 0},
+    {"GET", "/v1/exchanges/info", get_exchange_info, "exchange destinations", 0},
+    {"GET", "/v1/mirrors/{mirror}/remarks", get_mirror_remarks, NULL, 0},
+    {"GET", "/v1/deleted-streams", get_deleted_streams, "prefix", 0},
+    {"POST", "/v1/streams/{stream}/undelete", post_undelete, "stream_id as", 0},
     {"GET", "/v1/namespaces", get_namespaces, "after limit", 0},
     {"GET", "/v1/whoami", get_whoami, NULL, 0},
     {"GET", "/v1/can-i", get_can_i, "verb resource", 0},
@@ -426,6 +530,7 @@ static const struct web_route routes[] = {
     {"POST", GROUP "/seek", post_seek, "to stream_id allow_data_loss all_partitions dry_run", 0},
     {"POST", GROUP "/floor", post_floor, "offset note stream_id", 0},
     {"GET", GROUP "/dead-letters", get_dead_letters, "after limit", 0},
+    {"GET", GROUP "/dead-letters/records", get_dead_records, "after limit", 0},
     {"POST", GROUP "/dead-letters/replay", post_replay, "offsets", 0},
     {"POST", GROUP "/dead-letters/drop", post_drop, "offsets", 0},
     {0},

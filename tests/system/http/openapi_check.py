@@ -2,6 +2,7 @@
 same operations and parameters. Each operation is called once so that it succeeds, and once with
 an unknown parameter; each response must be as described."""
 import json
+import os
 import re
 import threading
 from pathlib import Path
@@ -13,7 +14,8 @@ ROUTE = re.compile(r'\{"([A-Z]+)",\s*"(/v1/[^"]*)",\s*\w+,\s*(?:NULL|"([^"]*)")'
 TYPES: dict[str, tuple[type, ...]] = {
     "object": (dict,), "array": (list,), "string": (str,), "integer": (int,),
     "number": (int, float), "boolean": (bool,), "null": (type(None),)}
-NAMES = {"stream": "orders", "group": "g", "topic": "t", "key": "k", "timer": "t"}
+NAMES = {"stream": "orders", "group": "g", "topic": "t", "key": "k", "timer": "t", "node": "1",
+         "mirror": "m"}
 GROUP = "/v1/streams/{stream}/groups/{group}"
 description = ask("GET", "/v1/openapi.json").json()
 
@@ -140,6 +142,18 @@ def succeed(method: str, path: str) -> Response:
         return call(method, url + found["frontds"][0]["connections"][0]["id"])
     if path in ("/v1/requests/{topic}", "/v1/replies/{address}"):
         return request_and_reply()[path]
+    if path.endswith("/undelete"):
+        ctl("stream", "delete", "orders", "--yes", "orders")
+        deleted = ask("GET", "/v1/deleted-streams?prefix=orders")
+        url += "?stream_id=" + deleted.json()["items"][0]["stream_id"]
+    if path == "/v1/deleted-streams":
+        ctl("stream", "ensure", "former")
+        ctl("stream", "delete", "former", "--yes", "former")
+        url += "?prefix=former"
+    if path == "/v1/mirrors/{mirror}/remarks":
+        port = Path(os.environ["NODE"], "run/frontd-0.port").read_text("ascii").strip()
+        ctl("mirror", "ensure", "m", "--from", f"railgun://127.0.0.1:{port}", "--streams", "none",
+            check=False)  # the node refuses to copy itself, but the mirror exists
     if path == "/v1/users":
         return call(method, url, bearer("chief", "--role", "root"))
     if path == "/v1/socket":
@@ -169,6 +183,7 @@ def succeed(method: str, path: str) -> Response:
     queries = {f"{GROUP}/seek": "?to=first", f"{GROUP}/dead-letters/replay": "?offsets=all",
                f"{GROUP}/dead-letters/drop": "?offsets=all",
                "/v1/streams/{stream}/purge": "?before=1", "/v1/cluster": "?daemons=true",
+               "/v1/nodes/{node}/drain": "?force=true",
                "/v1/can-i": "?verb=pub&resource=stream:orders"}
     return call(method, url + queries.get(path, ""))
 

@@ -99,6 +99,9 @@ TEST_WITHIN(the_routes_for_operators_need_the_rights_of_their_commands, 120)
         {"GET", "users"},
         {"GET", SHOP "pending"},
         {"GET", SHOP "dead-letters"},
+        {"GET", SHOP "dead-letters/records"},
+        {"POST", "nodes/1/drain?force=true"},
+        {"POST", "nodes/1/undrain"},
         {"POST", SHOP "pause"},
         {"POST", SHOP "resume"},
         {"POST", SHOP "seek?to=1"},
@@ -130,6 +133,13 @@ TEST_WITHIN(the_routes_for_operators_need_the_rights_of_their_commands, 120)
     expect(&c, "", "POST",
            "streams/orders/purge?before=9&stream_id=ff12108b-86f5-416a-9151-6f22711ac72c", CONFLICT,
            "STREAM_CHANGED");
+    expect(&c, "", "POST", "nodes/first/drain", BAD_REQUEST, "node: must be");
+    expect(&c, "", "POST", "nodes/9/drain", NOT_FOUND, "NOT_FOUND");
+    expect(&c, "", "POST", "streams/none/undelete", NOT_FOUND, "NOT_FOUND");
+    expect(&c, "", "GET", "mirrors/none/remarks", NOT_FOUND, "no such mirror");
+    expect(&c, "", "GET", "exchanges/info?exchange=none", NOT_FOUND, "no such exchange");
+    expect(&c, "", "GET", "topics/t?only_watches&group=g", BAD_REQUEST, "not in a group");
+    expect(&c, "", "GET", "streams/orders/timers?by_due&after=31", BAD_REQUEST, "not with after");
     expect(&c, "", "GET", "users", FORBIDDEN, "root");
     expect(&c, "boss", "GET", "users?after=boss", OK, "{\"name\": \"guest\"");
     ck_assert(!cluster_said(&c, "\"hash\"") && !cluster_said(&c, "\"boss\""));

@@ -15,6 +15,7 @@ from urllib.request import urlopen
 
 import page_actions
 import page_exact
+import page_jobs
 import page_kinds
 import page_losses
 import page_trace
@@ -23,6 +24,7 @@ from page_tools import MARKUP, Cluster, fits, log_in, offsets_shown, other_site,
 
 VIEWS = ["nodes", "", "streams", "streams/orders", "streams/orders/records", "groups"]
 VIEWS += ["streams/orders/groups/shop", "topics?watch=%23", "mirrors", "connections", "users"]
+VIEWS += ["exchanges", "exchanges/(default)"]
 
 
 def the_old_address_leads_to_the_page(page: Browser, cluster: Cluster) -> None:
@@ -53,7 +55,7 @@ def the_views_show_the_whole_cluster(page: Browser, cluster: Cluster) -> None:
         page.open(f"{cluster.url}/#/streams/orders/groups/watchers")
         page.shows(MARKUP, within="[aria-label=Members]")
         page.click("Connections")
-        page.wait(r"/railgun\s+adminctl\S*\s+default\s+3\s/.test(text('tbody'))")
+        page.wait(r"/railgun\s+adminctl\S*\s+1 consumer\s+default\s+3\s/.test(text('tbody'))")
         page.wait(r"/http\s+default\s+1\s/.test(text('tbody'))")
 
 
@@ -339,7 +341,7 @@ def faults_are_shown_as_unknown_or_stale(page: Browser, cluster: Cluster) -> Non
         tile_shows(page, "Published", "–")  # node 3 may be storing records
         page.shows("≥", within="[data-label=Connections]")
         page.click("Nodes")
-        page.wait("all('[aria-label=\"All nodes\"] tr:last-child .unknown').length == 4")
+        page.wait("all('[aria-label=\"All nodes\"] tr:last-child .unknown').length == 3")
         cluster.ctl("stream", "move", "growing", "--to", "1,2,3")
         page.shows("default/growing", "1, 2, 3", within="[aria-label='Moves under way']")
         # The planner names five of the streams that wait, in no fixed order.
@@ -365,6 +367,7 @@ CHECKS = [
     work_does_not_follow_the_user_to_another_namespace,
     every_view_fits_a_phone_and_keeps_the_focus,
     *page_actions.CHECKS,
+    *page_jobs.CHECKS,
     *page_kinds.CHECKS,
     *page_losses.CHECKS,
     *page_exact.CHECKS,

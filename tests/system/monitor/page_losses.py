@@ -1,6 +1,7 @@
 """page_losses: the checks of page_checks in which a change would lose more than its name says."""
 
 import json
+import time
 from urllib.request import Request, urlopen
 
 from browser import Browser
@@ -31,6 +32,19 @@ def a_seek_in_a_queue_says_what_it_removes(page: Browser, cluster: Cluster) -> N
     fill(page, confirm="doers")
     done(page, "The group goes on at offset 13")
     assert until(lambda: bool(info(cluster, "stream", "tasks")["records"] == 0))
+
+
+def a_seek_to_the_prefilled_time_says_what_it_removes(page: Browser, cluster: Cluster) -> None:
+    cluster.ctl("pub", "tasks", lines="job\n" * 2)
+    later = time.time() + 1  # the form has whole seconds
+    assert until(lambda: time.time() > later)
+    page.click("Seek…")
+    page.run("$('dialog select').value = 'time'")
+    page.run("$('dialog select').dispatchEvent(new Event('change'))")
+    page.click("Seek")
+    plan_has(page, "removes up to 2 messages for good")
+    fill(page, confirm="doers")
+    done(page, "The group goes on at offset 15")
 
 
 def the_plan_for_dead_letters_names_their_group(page: Browser, cluster: Cluster) -> None:
@@ -120,6 +134,7 @@ def a_new_expiry_keeps_the_bytes_of_a_value(page: Browser, cluster: Cluster) -> 
 
 CHECKS = [
     a_seek_in_a_queue_says_what_it_removes,
+    a_seek_to_the_prefilled_time_says_what_it_removes,
     the_plan_for_dead_letters_names_their_group,
     settings_without_effect_are_refused,
     the_group_of_a_queue_gets_the_plan_of_the_queue,

@@ -1,5 +1,6 @@
 """page_tools: what the checks of the dashboard share."""
 
+import json
 import os
 import signal
 import subprocess
@@ -43,9 +44,9 @@ class Cluster:
         return int(self.read(index, f"{daemon}.lock"))
 
     @contextmanager
-    def consumer(self, group: str, *words: str) -> Iterator[None]:
-        """Consume the stream `orders` for a while, on the third node."""
-        command = self.command(2, "consume", "orders", "-g", group, *words)
+    def consumer(self, group: str, *words: str, stream: str = "orders") -> Iterator[None]:
+        """Consume a stream for a while, on the third node."""
+        command = self.command(2, "consume", stream, "-g", group, *words)
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
             try:
                 yield
@@ -102,6 +103,17 @@ def fits(page: Browser) -> None:
 def tile_shows(page: Browser, label: str, value: str) -> None:
     """Wait until a tile has exactly this value."""
     page.wait(f"""text("[data-label='{label}'] strong") === "{value}" """)
+
+
+def column(within: str, title: str) -> str:
+    """Return a script that gives the texts in a column of a table."""
+    cells = json.dumps(f"{within} td[data-title='{title}']")
+    return f"all({cells}).map((cell) => cell.innerText)"
+
+
+def column_shows(page: Browser, within: str, title: str, wanted: list[str]) -> None:
+    """Wait until a column has exactly these texts."""
+    page.wait(f"JSON.stringify({column(within, title)}) == JSON.stringify({json.dumps(wanted)})")
 
 
 def log_in(page: Browser, token: str) -> None:

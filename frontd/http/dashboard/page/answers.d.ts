@@ -26,7 +26,9 @@ interface PlanWait { kind: string; text: string; streams: string[]; stream_count
 interface Plan { plan: { waits: PlanWait[] } }
 interface Cluster {
   health?: { state: string; reasons: Reason[] }; nodes: ClusterNode[]; level?: number;
+  leads?: { node: number; streams?: number; alone?: number }[];
 }
+interface Drained { waiting?: string; needed_by?: string[]; needed_by_count?: number }
 interface Histogram { name: string; limits_us: number[]; counts: number[] }
 interface Daemon {
   daemon: string; node?: number; state: string; detail?: string; version?: string; epoch?: number;
@@ -47,13 +49,13 @@ interface Connection {
 interface Frontd { node: number; daemon: string; count?: number; connections: Connection[] }
 
 interface MirrorSpec { from: string; streams: string; max_lag_ms: number }
-interface Remark { kind: string; stream?: string; text: string }
+interface Remark { kind: string; stream: string; remark: string }
 interface Copy {
   mirror: string; state: string; problem: string; lag_ms?: number; source_end?: number;
-  fork?: number; has_remarks: boolean; remarks?: Remark[];
+  fork?: number;
 }
 
-interface Binding { exchange: string; key: string; arguments: string }
+interface Binding { exchange: string; native: string; key: string; arguments: string }
 interface Amqp {
   name: string; type?: string; flags?: string; arguments?: string; policy?: string;
   ready?: number; held?: number; consumers?: number; bindings?: Binding[];
@@ -72,6 +74,10 @@ interface StreamItem extends Place, StreamNumbers {
   keeps: string; groups: Maybe; live_keys?: number; copy_of?: string; copy?: Copy;
   has_timers?: boolean; timers_of?: string;
   by_partition?: (StreamNumbers & { partition: number })[];
+}
+interface DeletedStream {
+  name: string; stream_id: string; deleted: string; undelete_until: string; description: string;
+  partitions: Maybe; queue?: string;
 }
 interface Replica { node: number; role: string; state: string | null; entries_behind: Maybe }
 interface Stream {
@@ -121,7 +127,8 @@ interface PendingRange {
 }
 interface DeadLetter {
   offset: number; reason?: string; failed?: number; attempts?: number; last_error?: string;
-  dlq_offset?: number; dlq_stream?: string;
+  dlq_offset?: number; dlq_stream?: string; time: string | null; key: string | null;
+  payload: string | null;
 }
 interface Difference { path: string; current: string; wanted: string; class: string }
 interface Preview {
@@ -136,6 +143,16 @@ interface Exchange {
   subscriptions?: number; published: number; delivered: number; dropped: number;
   unmatched: number; queued: number; frontds: number;
   groups: { name: string; members: number }[];
+}
+
+interface Destination {
+  destination: string; native: string; kind: string; key: string; arguments: string;
+}
+/** As in `adminctl es info`. */
+interface ExchangeInfo extends Exchange {
+  name: string; description: string; amqp?: Amqp; amqp_published?: number; amqp_unroutable?: number;
+  last_unroutable?: string; last_unroutable_key?: string; destinations?: Destination[];
+  more?: boolean;
 }
 
 /** A record of a stream, or a message of a topic. Bytes that are no text are in NAME_base64. */

@@ -6,6 +6,7 @@ import * as format from "./format.js";
 import { opener, positionInput } from "./inputs.js";
 import { askEach, preview, reach } from "./partitions.js";
 import { deleteGroup } from "./removal.js";
+import { subjectOf } from "./scope.js";
 import { change } from "./settings.js";
 
 /**
@@ -59,13 +60,14 @@ async function pause(scope, info) {
 
 /** @param {Scope} scope */
 function seek(scope) {
-  const { names, isWhole } = scope;
+  const { isWhole } = scope;
+  const name = subjectOf(scope);
   const path = [...scope.path, "seek"];
   const to = isWhole ? positionInput("Go on at", "End of each partition", "", false)
     : positionInput("Go on at", "End of the stream", "offset");
   const effect = note("Messages before this position count as acknowledged, also those that " +
     "nobody has processed. All others are delivered again.");
-  ask(`Seek ${names[3]}`, "Seek", [...warnings(reach(scope)), ...to.fields, effect,
+  ask(`Seek ${name}`, "Seek", [...warnings(reach(scope)), ...to.fields, effect,
     isWhole && note("To go to an offset, open its partition.")], async () => {
     const query = { to: to.value(), all_partitions: String(isWhole) };
     const { effects, partitions, needs_allow_data_loss } = await preview("POST", path, query);
@@ -76,7 +78,7 @@ function seek(scope) {
         : `The group goes on at offset ${floor + 1}.`;
     };
     return needs_allow_data_loss
-      ? askByName(`Seek ${names[3]}?`, "Seek", names[3], [plan(...effects)], act) : act();
+      ? askByName(`Seek ${name}?`, "Seek", name, [plan(...effects)], act) : act();
   });
 }
 
@@ -85,15 +87,16 @@ function seek(scope) {
  * @param {(string | null | undefined)[]} states in each partition that has the group
  */
 export function controls(scope, info, states) {
-  const { names, may, isWhole } = scope;
+  const { may, isWhole } = scope;
+  const name = subjectOf(scope);
   /** @param {string} verb @param {string} effect */
   const toggle = (verb, effect) => button(`${verb}…`, () =>
-    ask(`${verb} ${names[3]}?`, verb, [...warnings(reach(scope)), note(effect)], async () => {
+    ask(`${verb} ${name}?`, verb, [...warnings(reach(scope)), note(effect)], async () => {
       if (verb === "Pause") return pause(scope, info);
       await post([...scope.path, "resume"]);
       return "The group is resumed.";
     }));
-  const retry = () => ask(`Retry ${names[3]} now?`, "Retry", [...warnings(reach(scope)),
+  const retry = () => ask(`Retry ${name} now?`, "Retry", [...warnings(reach(scope)),
     plan("The push posts again at once, and does not wait for the end of its back-off.")],
   async () => {
     await postEach(scope, ["resume"], {}, "paused");

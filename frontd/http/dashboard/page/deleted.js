@@ -10,13 +10,13 @@ import { Table } from "./table.js";
 
 /** @param {DeletedStream} row */
 function undelete(row) {
-  const { name, stream_id, partitions } = row;
-  const kind = partitions ? "topic" : "stream";
+  const { name, stream_id, partitions, queue } = row;
+  const kind = partitions ? "topic" : queue ? "queue" : "stream";
   const renamed = textInput({ name: "as", placeholder: "the old name" });
   const effects = plan(`The ${kind} comes back with its records and groups, as they were on ` +
     `${format.date(row.deleted)}.`, "Its pushes and timers go on.");
   const content = [effects, field("New name, if another stream has the old name", renamed)];
-  ask(`Undelete the ${kind} ${name}?`, "Undelete", content, async () => {
+  ask(`Undelete the ${kind} ${queue ?? name}?`, "Undelete", content, async () => {
     const { stream } =
       await post(["streams", name, "undelete"], { stream_id, as: renamed.value.trim() });
     go(["streams", stream]);
@@ -31,7 +31,7 @@ function undelete(row) {
 export function deletedCard(signal, search) {
   /** @type {import("./table.js").Column<DeletedStream>[]} */
   const all = [
-    { title: "Deleted stream", value: (row) => row.name },
+    { title: "Deleted stream", value: (row) => row.queue ?? row.name },
     { title: "Description", cell: (row) => row.description },
     { title: "Partitions", value: (row) => row.partitions ?? 1, format: format.count },
     { title: "Deleted", value: (row) => Date.parse(row.deleted), format: format.ago },
@@ -47,7 +47,7 @@ export function deletedCard(signal, search) {
   const cut = h("p", { class: "note" });
   /** @type {DeletedStream[]} */
   let rows = [];
-  const show = () => table.show(rows.filter((row) => finds(search, row.name)));
+  const show = () => table.show(rows.filter((row) => finds(search, row.name, row.queue)));
   search.addEventListener("input", show);
   const element = card("Deleted streams", live(signal, async () => {
     const { items, more } = await get(["deleted-streams"], {}, signal);

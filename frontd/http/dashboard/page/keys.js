@@ -57,6 +57,20 @@ async function streamOf(key, streams, signal) {
   return streams[newest > 0 ? times.indexOf(newest) : partitionOfKey(key, streams.length)];
 }
 
+/**
+ * A read decodes the properties of an AMQP message, which the record has in one binary header.
+ * @param {string} stream @param {Message} record @param {AbortSignal} signal
+ * @returns {Promise<Message>}
+ */
+async function withProperties(stream, record, signal) {
+  if (!record.headers?.some(({ name }) => name === "amqp")) return record;
+  const query = { from: record.offset, limit: 1, amqp: "true" };
+  const line = await (await request(["streams", stream, "records"], query, { signal })).text();
+  /** @type {Message} */
+  const read = JSON.parse(line || "{}");
+  return read.offset === record.offset ? { ...record, amqp: read.amqp } : record;
+}
+
 /** @param {Scope} scope */
 export function keyCard({ item, streams, partition, signal, may, lock }) {
   const input = textInput({ name: "table-key", required: true });
@@ -70,7 +84,8 @@ export function keyCard({ item, streams, partition, signal, may, lock }) {
       const response = await request(names, {}, { signal }).catch(ignore(404));
       /** @type {Message | undefined} */
       const record = await response?.json();
-      const row = record && Object.assign(messageRow(record), { open: true });
+      const row = record &&
+        Object.assign(messageRow(await withProperties(names[1], record, signal)), { open: true });
       shown.append(row ? messageTable("Offset", h("div", {}, row)) : note(`${key} has no value.`));
       const condition =
         { [response ? "If-Match" : "If-None-Match"]: response?.headers.get("ETag") ?? "*" };

@@ -76,7 +76,7 @@ function payloadBlock({ payload = "", payload_base64 }) {
 }
 
 /** @param {string} text */
-function oneLine(text) {
+export function oneLine(text) {
   return text.replace(/\r?\n/g, "↵");
 }
 

@@ -10,14 +10,13 @@ import { live } from "./poll.js";
 import { Table } from "./table.js";
 
 export const MIRROR_PREFIX = "_mirror."; // of the stream that stands for a mirror
-const REMARKED_MAX = 20; // copies whose remarks the mirror's view reads
 const PAUSE_MS = 2; // for each stream of the namespace, before all are listed again
 const WORST_FIRST = ["split", "diverged", "stopped", "unknown", "orphaned", "behind",
   "copying", "frozen", "promoted"];
 
 /** @typedef {{name: string, state: string, lag_ms: Maybe, problem: string}} Progress */
 /** @typedef {Progress & {streams: StreamItem[]}} Copied one stream, or a Kafka topic */
-/** @typedef {Progress & {spec?: MirrorSpec, copies: Copied[], remarks: Remark[]}} Mirror */
+/** @typedef {Progress & {spec?: MirrorSpec, copies: Copied[]}} Mirror */
 
 /** @type {import("./table.js").Column<Progress>[]} */
 const PROGRESS = [
@@ -99,7 +98,7 @@ async function loadMirrors(signal, wanted) {
     const progress = item
       ? progressOf(name, [item, ...items.filter(({ copy }) => copy?.state !== "orphaned")], spec)
       : { ...progressOf(name, items, spec), state: "stopped", problem: "the mirror was deleted" };
-    return { ...progress, spec, copies, remarks: info?.copy?.remarks ?? [] };
+    return { ...progress, spec, copies };
   });
 }
 
@@ -126,6 +125,22 @@ function offsetsBehind({ streams }) {
   return Number.isNaN(all) ? undefined : all;
 }
 
+/** @param {string} name of the mirror @param {AbortSignal} signal */
+function remarkCard(name, signal) {
+  /** @type {Table<Remark>} */
+  const table = new Table("Nothing is known to be missing or different.", [
+    { title: "Kind", value: (row) => row.kind, cell: (row) => badge(format.words(row.kind)) },
+    { title: "Stream", value: (row) => row.stream },
+    { title: "Remark", cell: (row) => row.remark },
+  ], { size: 10 });
+  const cut = h("p", { class: "note" });
+  return card("Remarks", live(signal, async () => {
+    const { remarks, more } = await get(["mirrors", name, "remarks"], {}, signal);
+    table.show(remarks);
+    patch(cut, more && "There are more remarks: adminctl mirror info shows all.");
+  }, table.element, cut));
+}
+
 /** @param {Route} route */
 export function mirror({ names: [, name], query, signal }) {
   /** @type {Table<Copied>} */
@@ -136,12 +151,6 @@ export function mirror({ names: [, name], query, signal }) {
     { title: "Offsets behind", value: offsetsBehind, format: format.count },
     ...PROGRESS,
   ], { sort: "State", size: 20 });
-  /** @type {Table<Remark>} */
-  const remarks = new Table("Nothing is known to be missing or different.", [
-    { title: "Kind", cell: (row) => badge(format.words(row.kind)) },
-    { title: "Stream", value: (row) => row.stream },
-    { title: "Remark", cell: (row) => row.text },
-  ], { size: 10 });
   /** @type {Copied[]} */
   let rows = [];
   const show = () => copies.show(rows.filter((row) => finds(search, row.name)));
@@ -149,21 +158,12 @@ export function mirror({ names: [, name], query, signal }) {
     remember({ search });
     show();
   });
-  const [warning, cut] = [h("p", { class: "notice bad" }), h("p", { class: "note" })];
+  const warning = h("p", { class: "notice bad" });
   const [tiles, settings] = [h("div", { class: "tiles" }), h("div")];
   const load = async () => {
     const [found] = await loadMirrors(signal, name);
     if (!found) throw new Error(`There is no mirror ${name} in this namespace`);
     rows = found.copies;
-    const remarked = rows.filter((row) => finds(search, row.name))
-      .flatMap(({ streams }) => streams.filter(({ copy }) => copy?.has_remarks));
-    /** @type {Stream[]} */
-    const infos = await askEach(remarked.slice(0, REMARKED_MAX),
-      ({ name, partition }) => get(["streams", partition === 0 ? `${name}._p0` : name], {}, signal));
-    remarks.show([...found.remarks, ...infos.flatMap((info) =>
-      (info.copy?.remarks ?? []).map((remark) => ({ stream: info.name, ...remark })))]);
-    patch(cut, remarked.length > REMARKED_MAX &&
-      `${format.count(remarked.length)} streams have remarks: search to see the others.`);
     patch(warning, found.problem && `Problem: ${found.problem}`);
     patch(tiles, tile("State", found.state),
       tile("Lag", format.duration(found.lag_ms), "", "since all was known to be up to date"),
@@ -175,7 +175,7 @@ export function mirror({ names: [, name], query, signal }) {
   return [
     heading([link("Mirrors", ["mirrors"])], name, search),
     live(signal, load, warning, tiles, card("Copies", copies.element),
-      card("Remarks", remarks.element, cut), card("Settings", settings),
+      remarkCard(name, signal), card("Settings", settings),
       note("To change, verify or promote the mirror, use adminctl mirror.")),
   ];
 }

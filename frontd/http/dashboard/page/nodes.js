@@ -2,7 +2,8 @@
 import { link } from "./address.js";
 import { get } from "./api.js";
 import { daemonName, numbers, status, total } from "./cluster.js";
-import { badge, card, columns, h, heading } from "./dom.js";
+import { badge, button, card, columns, h, heading } from "./dom.js";
+import { drain, leadsOf, undrain } from "./drain.js";
 import * as format from "./format.js";
 import { health } from "./overview.js";
 import { live } from "./poll.js";
@@ -63,22 +64,24 @@ function nodeTable(published) {
   });
   return new Table("No node is known.", [
     { title: "Node", value: (row) => row.node,
-      cell: (row) => h("span", {}, h("strong", {}, String(row.node)), ` ${row.name ?? ""}`) },
+      cell: (row) => h("div", {}, h("strong", {}, String(row.node)), ` ${row.name ?? ""}`,
+        h("div", { class: "note" }, row.client ?? row.host)) },
     { title: "State", value: (row) => row.state,
-      cell: (row) => h("span", {}, badge(row.state),
+      cell: (row) => h("span", { class: "badges" }, badge(row.state),
         row.drained && badge(row.removing ? "removing" : "drained")) },
     { title: "Zone", value: (row) => row.zone ?? "" },
-    { title: "Address", cell: (row) => row.client ?? row.host ?? format.UNKNOWN },
     { title: "Version", cell: (row) => row.version ?? format.UNKNOWN },
     { title: "Catalogue", cell: ({ votes, leads_catalog, state }) =>
       leads_catalog ? "leader" : votes ? "voter" : state === "unknown" ? format.UNKNOWN : "copy" },
     number("Replicas", "logd", "replicas"),
-    number("Leads", "logd", "leaders"),
+    { title: "Leads", value: leadsOf, format: format.count },
     number("Connections", "frontd", "connections"),
     { title: "Records/s", format: format.rate,
       value: ({ node }) => (numbers.problem ? undefined : published.get(node)) },
     { title: "Disk", cell: disk },
-  ], { section: machineOf });
+    { title: "Action", cell: (row) => button(row.drained ? "Undrain…" : "Drain…",
+      () => (row.drained ? undrain : drain)(row), "small") },
+  ], { section: machineOf, key: (row) => String(row.node) });
 }
 
 /** @param {Route} route */

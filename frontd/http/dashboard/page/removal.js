@@ -6,12 +6,7 @@ import { ask, askByName, plan, warnings } from "./dialog.js";
 import { field, h, select } from "./dom.js";
 import * as format from "./format.js";
 import { preview, reach } from "./partitions.js";
-import { only } from "./scope.js";
-
-/** @param {Scope} scope @returns {string} what the user must type */
-function nameOf({ names, topic, isWhole }) {
-  return topic && isWhole ? topic.name : names[1];
-}
+import { nameOf, only, subjectOf } from "./scope.js";
 
 /**
  * The offset at which the newest records begin.
@@ -66,8 +61,8 @@ export function purge(scope) {
 
 /** @param {Scope} scope */
 export async function deleteStream(scope) {
-  const { path, isWhole, item: { stream_id, copy_of } } = scope;
-  const [kind, name] = [isWhole ? "topic" : "stream", nameOf(scope)];
+  const { path, isWhole, item: { stream_id, copy_of, amqp } } = scope;
+  const [kind, name] = [isWhole ? "topic" : amqp?.type ? "queue" : "stream", nameOf(scope)];
   const query = { stream_id, all_partitions: String(isWhole) };
   const { effects, partitions } = await preview("DELETE", path, query);
   const content = [...warnings(reach(scope)), plan(...effects)];
@@ -91,7 +86,7 @@ export async function deleteGroup(scope, info) {
   const { effects, needs_allow_data_loss } = await preview("DELETE", path, query);
   const isQueue = Boolean(info.spec?.queue);
   const kind = isQueue ? "queue" : info.push_state ? "push" : "group";
-  const name = names[isQueue ? 1 : 3];
+  const name = subjectOf(scope);
   const content = [...warnings(reach(scope)), plan(...effects)];
   askByName(`Delete the ${kind} ${name}?`, "Delete", name, content, async () => {
     await send("DELETE", path, { ...query, allow_data_loss: String(needs_allow_data_loss) });

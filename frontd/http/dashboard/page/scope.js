@@ -7,6 +7,8 @@ import { live } from "./poll.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 
+export const QUEUE_GROUP = "queue"; // the group of each AMQP queue
+
 /**
  * Why a stream takes no changes.
  * @type {Record<string, string>}
@@ -67,10 +69,29 @@ export function only(partition) {
   return { partition: partition === 0 ? 0 : undefined };
 }
 
+/**
+ * What people call the scope's stream: a queue and a whole topic have the names of their clients.
+ * @param {Scope} scope
+ */
+export function nameOf({ names, topic, item, isWhole }) {
+  return isWhole || !topic ? item.amqp?.name ?? item.topic ?? names[1] : names[1];
+}
+
+/**
+ * The same for the scope's stream or group. The group of an AMQP queue stands for the queue.
+ * @param {Scope} scope
+ */
+export function subjectOf(scope) {
+  const group = scope.names[3];
+  const isQueue = group === QUEUE_GROUP && Boolean(scope.item.amqp?.type);
+  return group === undefined || isQueue ? nameOf(scope) : group;
+}
+
 /** @param {Scope} scope @param {Child[]} rest */
-export function scopeHeading({ names, topic, partition, item, isWhole }, ...rest) {
+export function scopeHeading(scope, ...rest) {
+  const { names, topic, partition, item, isWhole } = scope;
   const [, stream, , group] = names;
-  const name = isWhole || !topic ? item.amqp?.name ?? item.topic ?? stream : stream;
+  const name = nameOf(scope);
   const above = [link("Streams", ["streams"])];
   if (topic && !isWhole) above.push(link(topic.name, ["streams", topic.streams[0]]));
   if (group) {

@@ -7,7 +7,7 @@ import { badge, field, h, note, select } from "./dom.js";
 import * as format from "./format.js";
 import { pairsOf } from "./inputs.js";
 import { preview, reach } from "./partitions.js";
-import { only } from "./scope.js";
+import { only, subjectOf } from "./scope.js";
 
 /**
  * The path of a setting, its label, and its choices or an example.
@@ -48,6 +48,7 @@ const SETTINGS = {
     ...OF_GROUPS,
   ],
 };
+const OVERTAKEN = "Somebody has changed it since. Begin again";
 /** @type {Setting} */
 const START = ["start.at", "Start at", ["first", "latest"]];
 /** @type {Record<string, [string, string]>} */
@@ -125,19 +126,30 @@ function ensure(names, query, body) {
 }
 
 /**
+ * A handler of errors. If other settings were stored meanwhile, the node's advice about versions is
+ * for programs, so the user gets this text.
+ * @param {string} text @returns {(error: unknown) => never}
+ */
+const onConflict = (text) => (error) => {
+  const isConflict =
+    error instanceof Refusal && ["DIFFERS", "VERSION_CONFLICT"].includes(error.code);
+  throw isConflict ? new Error(text) : error;
+};
+
+/**
  * A group or push on a Kafka topic is created in each partition that lacks it.
  * @param {string} kind @param {string[]} names @param {Settings} body @param {Scope} [scope]
  */
 async function planCreation(kind, names, body, scope) {
   const name = names.at(-1);
   const path = scope ? [...scope.path.slice(0, 2), ...names.slice(2)] : names;
-  const taken = new Error(`${name} exists already. Choose another name, or open it to change it`);
+  const taken = `${name} exists already. Choose another name, or open it to change it`;
   // NOT_FOUND says that the name is free, and that the settings are valid.
   const isFree = await ensure(path, { mode: "check" }, body).then(() => false, (error) => {
     if (!(error instanceof Refusal && [404, 409, 410].includes(error.status))) throw error;
     return error.status !== 409;
   });
-  if (!isFree) throw taken;
+  if (!isFree) throw new Error(taken);
   const effects = plan(
     `The ${kind} ${name} is created${kind === "stream" ? "" : ` on the stream ${names[1]}`}.`,
     scope && reach(scope),
@@ -147,8 +159,9 @@ async function planCreation(kind, names, body, scope) {
     Boolean(body["dlq.stream"]) && `The stream ${body["dlq.stream"]} is created if it is missing.`,
     kind === "push" && "Records are posted to the URL at once.");
   return ask(`Create the ${kind} ${name}?`, "Create", [effects], async () => {
-    const { result, secret } = await ensure(path, { mode: "create-only" }, body);
-    if (result === "unchanged") throw taken;
+    const { result, secret } =
+      await ensure(path, { mode: "create-only" }, body).catch(onConflict(taken));
+    if (result === "unchanged") throw new Error(taken);
     if (secret) {
       await tell("The secret of the push", h("pre", { class: "secret", tabindex: 0 }, secret),
         note("The receiver verifies requests with it. Copy it now: it is not shown again."));
@@ -186,12 +199,12 @@ function differenceItem({ path, current, wanted, class: effect }) {
  * @param {Settings} body
  */
 async function planChange(scope, path, version, body) {
-  const { topic, names } = scope;
-  const name = names[names.length - 1];
+  const { topic } = scope;
+  const name = subjectOf(scope);
   const isSplit = topic !== undefined && (path.length === 2 || scope.isWhole);
   const query = { version, mode: "update-only", all_partitions: String(isSplit) };
   const { differences = [], effects, partitions, needs_allow_data_loss: loses } =
-    await preview("PUT", path, query, { body: JSON.stringify(body) });
+    await preview("PUT", path, query, { body: JSON.stringify(body) }).catch(onConflict(OVERTAKEN));
   if (differences.every((one) => one.class === "locked")) {
     throw new Error(differences.length > 0 ? "These settings are locked" : "Nothing would change");
   }
@@ -201,8 +214,9 @@ async function planChange(scope, path, version, body) {
     ...differences.map(differenceItem), ...effects,
     `The version becomes ${version}. To change the settings, a program needs a higher one.`)];
   const act = async () => {
-    const { result } = await ensure(path, { ...query, allow_data_loss: String(loses) }, body);
-    if (result === "stale_version") throw new Error("Somebody has changed it since. Begin again");
+    const { result } = await ensure(path, { ...query, allow_data_loss: String(loses) }, body)
+      .catch(onConflict(OVERTAKEN));
+    if (result === "stale_version") throw new Error(OVERTAKEN);
     return "The settings are changed.";
   };
   return loses ? askByName(`Change ${name}?`, "Change", name, content, act)
@@ -219,6 +233,8 @@ export async function change(scope) {
   const { version, spec = {}, push_state } = await get(path);
   const kind = isStream ? "stream" : push_state ? "push" : "group";
   const { elements, wanted } = inputsFor(SETTINGS[kind], spec);
-  ask(`Settings of ${scope.names.at(-1)}`, "Show the plan", elements,
+  const about = isStream && scope.topic && note("The limits of size and number count in each of " +
+    `the topic's ${scope.topic.streams.length} partitions.`);
+  ask(`Settings of ${subjectOf(scope)}`, "Show the plan", [about, ...elements],
     async () => planChange(scope, path, version + 1, wanted()));
 }

@@ -2,6 +2,7 @@
 import { link, remember } from "./address.js";
 import { get, login, post } from "./api.js";
 import { Chart, recall, record, UNITS } from "./chart.js";
+import { deletedCard } from "./deleted.js";
 import {
   badge, button, card, columns, facts, field, h, heading, note, patch, tile,
 } from "./dom.js";
@@ -15,7 +16,7 @@ import { live } from "./poll.js";
 import { queueCard, queueLists } from "./queues.js";
 import { Rates } from "./rates.js";
 import { deleteStream, purge } from "./removal.js";
-import { only, scoped, scopeHeading } from "./scope.js";
+import { nameOf, only, scoped, scopeHeading } from "./scope.js";
 import { change, create } from "./settings.js";
 import { Table } from "./table.js";
 
@@ -32,18 +33,20 @@ export function streams({ query, signal }) {
       queues.hidden = false;
       queues.append(queueLists(signal, search));
     })),
+    deletedCard(signal, search),
   ];
 }
 
 /** @param {Scope} scope */
-function publish({ streams, topic, isWhole, partition }) {
+function publish(scope) {
+  const { streams, topic, isWhole, partition } = scope;
   const id = h("input", { spellcheck: "false" });
   const fields = [
     topic && note(isWhole ? "The key chooses the partition, as in Kafka's Java client."
       : `It goes to partition ${partition}, whatever its key is.`),
     field("Message ID (optional)", id),
   ];
-  compose(`Publish a test record to ${topic?.name ?? streams[0]}`, fields, async (message) => {
+  compose(`Publish a test record to ${nameOf(scope)}`, fields, async (message) => {
     const record = { ...message, id: id.value || undefined };
     const chosen = partitionOfKey(record.key ?? record.id, streams.length);
     const { first_offset } =

@@ -13,20 +13,24 @@ import { streamHeading } from "./streams.js";
 import { Table } from "./table.js";
 
 const ROWS_MAX = 500;
-const PAGES_MAX = 10; // a page may be short, or even empty
 
-/** @param {string} stream @param {number} limit @param {AbortSignal} signal */
-async function firstOf(stream, limit, signal) {
-  /** @type {Timer[]} */
-  const rows = [];
-  /** @type {{items: Timer[], next?: string, state?: TimersState}} */
-  let page = { items: [] };
-  for (let i = 0; i === 0 || (page.next && rows.length < limit && i < PAGES_MAX); i++) {
-    page = await get(["streams", stream, "timers"],
-      { limit: limit - rows.length, after: page.next }, signal);
-    rows.push(...page.items.map((one) => ({ ...one, stream })));
-  }
-  return { rows, ...page.state };
+/**
+ * The timers that are due next. A leader of an older version lists them in another order.
+ * @param {string} stream @param {AbortSignal} signal
+ */
+async function nextOf(stream, signal) {
+  /** @type {{items: Timer[], by_due?: boolean, state?: TimersState}} */
+  const { items, by_due, state } =
+    await get(["streams", stream, "timers"], { limit: ROWS_MAX, by_due: "true" }, signal);
+  const rows = items.map((one) => ({ ...one, stream }));
+  const isCut = rows.length < (state?.waiting ?? 0);
+  return { rows, ...state, isSorted: by_due || !isCut,
+    completeUntil: by_due && isCut ? Math.max(...rows.map(dueOf), 0) || Infinity : Infinity };
+}
+
+/** @param {Timer} timer */
+function dueOf({ due_us }) {
+  return due_us ?? Number.MAX_VALUE;
 }
 
 /** @param {Timer} timer */
@@ -43,8 +47,8 @@ function cancelButton({ stream, name = "", schedule }) {
 /** @param {Scope} scope @param {string} name */
 async function show({ streams, signal, may, lock }, name) {
   /** @type {(Timer | undefined)[]} */
-  const found = await askEach(streams,
-    (stream) => get(["streams", stream, "timers", name], {}, signal).catch(ignore(404)));
+  const found = await askEach(streams, (stream) =>
+    get(["streams", stream, "timers", name], { amqp: "true" }, signal).catch(ignore(404)));
   const timer = found.find(Boolean);
   if (!timer) throw new Error(`No timer ${name} waits: it has fired, or was never set`);
   const runs = (timer.next_runs ?? [timer]).map(({ due_us }) => format.time(due_us));
@@ -72,9 +76,11 @@ function listOf(scope) {
     field("Name", input), h("button", { class: "primary" }, "Look up"));
   search.className = "controls";
   return live(signal, async () => {
-    const parts = await askEach(streams,
-      (stream) => firstOf(stream, Math.ceil(ROWS_MAX / streams.length), signal));
-    const rows = parts.flatMap((part) => part.rows);
+    const parts = await askEach(streams, (stream) => nextOf(stream, signal));
+    // After the end of one partition's list, the timers of the others would leave gaps.
+    const until = Math.min(...parts.map((part) => part.completeUntil));
+    const rows = parts.flatMap((part) => part.rows).filter((row) => dueOf(row) <= until)
+      .sort((a, b) => dueOf(a) - dueOf(b)).slice(0, ROWS_MAX);
     const waiting = sum(parts.map((part) => part.waiting));
     const nextMs = Math.min(...parts.map((part) => part.next_due_us ?? Infinity)) / 1000;
     patch(tiles, tile("Waiting", format.count(waiting)),
@@ -84,7 +90,9 @@ function listOf(scope) {
     patch(warning, ...new Set(parts.map(({ held }) => held && `Timers are held: ${held}. `)));
     table.show(rows);
     patch(footer, rows.length < (waiting ?? 0) &&
-      note(`These are only ${format.count(rows.length)}. Others may be due earlier.`));
+      note(parts.every((part) => part.isSorted)
+        ? `These are the next ${format.count(rows.length)}. Look the others up by name.`
+        : `These are only ${format.count(rows.length)}. Others may be due earlier.`));
   }, warning, tiles, card("Timers", search, table.element, footer));
 }
 

@@ -49,7 +49,7 @@ function meter() {
 }
 
 /** @param {string} exchange @param {AbortSignal} signal */
-function numbers(exchange, signal) {
+export function topicNumbers(exchange, signal) {
   /** @type {import("./chart.js").Sample[]} */
   const history = [];
   const present = meter();
@@ -126,9 +126,9 @@ export function topics({ names, query, signal }) {
     h("div", { class: "heading" },
       h("h2", { class: "title" }, "Topics that are not stored"), choice,
       login.may("pub", OF_TOPICS) && button("Publish…", () => publish(exchange))),
-    numbers(exchange, signal),
+    topicNumbers(exchange, signal),
     login.may("sub", OF_TOPICS) && card("Watch", controls, watched === null
       ? note("* stands for one word, and # for any number of words: orders.*.paid, sensors.#")
-      : followed("Topic", ["topics", watched], { exchange }, signal, take)),
+      : followed("Topic", ["topics", watched], { exchange, only_watches: "true" }, signal, take)),
   ];
 }
