@@ -162,6 +162,10 @@ static enum peer_result translate_kafka(struct kafka_record *self, struct buf *l
             return refuse_field(span_of_text(field), problem);
         }
     }
+    parser_space(parser);
+    if (parser->at != parser->end) {
+        (void) parser_fail(parser, "something follows the JSON object in its line");
+    }
     if (!self->is_from_rpk && !self->has_payload_field) {
         (void) parser_fail(parser, "it has no payload");
     }
@@ -276,7 +280,7 @@ static struct parser parser_of_copy(struct span text, struct buf *copy)
     return (struct parser){copy->data, copy->data + copy->size, NULL};
 }
 
-/* Return the set of the fields above that the object has; 0 if the text is no single object. */
+/* Return the set of the fields above that the object has before any mistake. */
 static unsigned find_marks(struct span text)
 {
     static const char *const names[] = {"topic", "partition", "tstype broker", "timestamp",
@@ -292,8 +296,7 @@ static unsigned find_marks(struct span text)
         }
         parser_skip(&parser);
     }
-    parser_space(&parser);
-    return parser.problem == NULL && parser.at == parser.end ? marks : 0;
+    return marks;
 }
 
 enum peer_result peer_record_translate(struct span text, struct buf *line, struct buf *problem)

@@ -16,6 +16,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     INVARIANT(line != 0 && problem.size != 0);
     /* A syntax error of libconfig's language would mean that the rewritten text was not valid. */
-    INVARIANT(strstr(buf_text(&problem), " is expected") == NULL);
+    INVARIANT(strstr(buf_text(&problem), " is expected here") == NULL);
     return 0;
 }

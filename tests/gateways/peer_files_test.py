@@ -89,6 +89,7 @@ def test_an_incomplete_message_or_file_is_refused(node: Node) -> None:
         (json.dumps({**RPK[0], "value": "\ufffd"}), "use kcat -J"),
         (json.dumps({**RPK[1], "value_size": 3}), "--meta-only"),
         (json.dumps({**RPK[1], "payload": "x"}), "'payload' would be lost"),
+        (json.dumps(RPK[0]) + json.dumps(RPK[1]), "something follows"),
         (json.dumps(RPK)[:-1], "the list has no end"),
         (json.dumps(RPK)[:-9], "line 2"),
     ]):
