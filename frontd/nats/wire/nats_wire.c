@@ -224,12 +224,13 @@ const char *nats_headers_read(struct span block, struct buf *fields)
     return NULL;
 }
 
-/* Clients fail on a status that does not begin with three digits. */
-static bool is_status(struct span name, struct span value)
+/* Clients fail on a status that does not begin with three digits, or that is no text. */
+static bool is_status(struct nats_header header)
 {
     uint64_t code = 0;
-    return span_is(name, VERSION) && value.size >= 3 &&
-           str_to_u64(span_make(value.data, 3), &code) == 0;
+    return span_is(header.name, VERSION) && header.value.size >= 3 &&
+           str_to_u64(span_make(header.value.data, 3), &code) == 0 &&
+           (header.is_from_nats || pb_is_text(header.value));
 }
 
 void nats_headers_write(struct span message, struct buf *block)
@@ -237,7 +238,7 @@ void nats_headers_write(struct span message, struct buf *block)
     struct nats_header header;
     bool has_header = nats_header_next(&message, &header);
     buf_append_text(block, VERSION);
-    if (has_header && is_status(header.name, header.value)) {
+    if (has_header && is_status(header)) {
         buf_append_byte(block, ' ');
         nats_header_write_text(block, header.value);
         has_header = nats_header_next(&message, &header);
