@@ -197,7 +197,10 @@ static int collect(struct export *self, struct ctl *ctl)
     const char *given = context_namespace(ctl);
     buf_append_text(&self->home, given != NULL ? given : or_empty(who->user->namespace_));
     result = add_vhosts(self, ctl);
-    return result != 0 || self->is_of_one_vhost || given_no_users ? result : add_users(self, ctl);
+    if (result != 0 || self->is_of_one_vhost || given_no_users) {
+        return result;
+    }
+    return add_users(self, ctl);
 }
 
 static int write_file(const char *path, struct span text)
@@ -231,7 +234,10 @@ static int amqp_export(struct ctl *ctl)
     buf_append_byte(&text, '\n');
     buf_release(&self.home);
     buf_release(&self.vhost);
-    return result != 0 ? result : write_file(ctl->arguments[0], buf_span(&text));
+    if (result != 0) {
+        return result;
+    }
+    return write_file(ctl->arguments[0], buf_span(&text));
 }
 
 const struct command amqp_export_commands[] = {

@@ -1,6 +1,6 @@
-/* amqp_json: makes, searches and reads the JSON of RabbitMQ's tools: for the management API, and for
- * adminctl's imports and exports. Functions that take a json_t to keep or write it take its
- * reference. No I/O. */
+/* amqp_json: makes, searches and reads the JSON of RabbitMQ's tools: for the management API, and
+ * for adminctl's imports and exports. Functions that keep or write a json_t take its reference.
+ * No I/O. */
 #ifndef COMMON_GATEWAYS_AMQP_JSON_H
 #define COMMON_GATEWAYS_AMQP_JSON_H
 

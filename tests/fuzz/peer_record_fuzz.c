@@ -1,6 +1,6 @@
-/* peer_record_fuzz: any text as a file of another broker's tool. Its objects must not depend on where
- * reads split it, and each translation must be a valid line. The first byte is the size of the
- * reads. */
+/* peer_record_fuzz: any text as a file of another broker's tool. Its objects must not depend on
+ * where reads split it, and each translation must be a valid line. The first byte is the size of
+ * the reads. */
 #include "common/base/invariant.h"
 #include "common/base/json_split.h"
 #include "common/base/minmax.h"

@@ -1,4 +1,4 @@
-/* yaml_fuzz: any text as YAML or JSON. It must give a tree, or be refused with a line and a reason. */
+/* yaml_fuzz: any text as YAML or JSON. It must give a tree, or be refused with line and reason. */
 #include "common/base/invariant.h"
 #include "common/run/conf_yaml.h"
 

@@ -10,7 +10,7 @@ from gateway_node import Node, main
 from nats_test import token_of
 
 LONG = "long " * 50
-TOPOLOGY = {
+TOPOLOGY: dict[str, list[Any]] = {
     "policies": [{"name": "short", "pattern": "^jobs", "apply-to": "queues", "priority": -1,
                   "definition": {"max-length": 5}}],
     "parameters": [{"name": "cap", "component": "operator_policy", "value": {
@@ -25,7 +25,7 @@ TOPOLOGY = {
 
 
 def declare(node: Node, vhost: str) -> None:
-    actions(node, in_vhost(vhost, **TOPOLOGY))  # type: ignore[arg-type]
+    actions(node, in_vhost(vhost, **TOPOLOGY))
 
 
 def ask(node: Node, *words: str) -> Any:

@@ -146,7 +146,8 @@ class Http(Messenger):
         http = self.stack.enter_context(closing(HTTPConnection(self.address, timeout=PATIENCE)))
         http.putrequest(method, f"/v1/{path}")
         for name, value in self.sends if body == "x" else TRACE:
-            http.putheader(name if name.startswith("trace") else f"Railgun-Header-{name}", value)
+            http.putheader(name if name.startswith("trace") else f"Railgun-Header-{name}",
+                           value.decode("latin-1"))
         for name, text in {"Content-Length": str(len(body)), **more}.items():
             http.putheader(name.replace("_", "-"), text)
         http.endheaders(body.encode())
@@ -184,7 +185,8 @@ class Http(Messenger):
         self.ask("POST", f"replies/{quote(self.last['reply_to'], safe='')}", "x")
 
     def expect_reply(self, sent: Pairs) -> Pairs:
-        return [(quote(name), b"%01\xff%%0D%0A" if value == BLOB else value) for name, value in sent]
+        return [(quote(name), b"%01\xff%%0D%0A" if value == BLOB else value)
+                for name, value in sent]
 
 
 class HttpLines(Http):
@@ -322,7 +324,7 @@ def test_each_protocol_reads_the_records_of_each_other(node: Node) -> None:
 
 
 def messengers(node: Node, stack: ExitStack) -> list[Messenger]:
-    return [kind(node, stack) for kind in (Python, Http, Nats)]
+    return [kind(node, stack) for kind in (Python, Http, HttpLines, Nats)]
 
 
 def test_each_protocol_gets_the_messages_requests_and_replies_of_each_other(node: Node) -> None:
@@ -446,7 +448,7 @@ def test_pushes_keep_all_headers(node: Node) -> None:
     node.adminctl("stream", "ensure", "pushed")
     Adminctl(node).store("pushed")
     requests: queue.Queue[tuple[Any, bytes]] = queue.Queue()
-    with receiver(lambda *request: requests.put(request)) as url:
+    with receiver(lambda fields, body: requests.put((fields, body))) as url:
         node.adminctl("push", "ensure", "pushed", "one", "--url", url, "--format", "single")
         fields = requests.get(timeout=PATIENCE)[0]
         assert [(name, fields[name].encode()) for name, _ in TRACE] == TRACE
@@ -462,10 +464,12 @@ def test_pushes_keep_all_headers(node: Node) -> None:
 
 def test_commands_get_the_headers_and_their_replies_keep_the_trace(node: Node) -> None:
     def variables(printed: str) -> dict[str, str]:
-        return {name: value for name, _, value in (line.partition("=") for line in printed.split("\n"))
+        lines = (line.partition("=") for line in printed.split("\n"))
+        return {name: value for name, _, value in lines
                 if "HEADER" in name or name.startswith("TRACE")}
 
-    wanted = {"RAILGUN_HEADER_CITY": "Köln", "RAILGUN_HEADER_TWICE": "2", "RAILGUN_HEADER_EMPTY": "",
+    wanted = {"RAILGUN_HEADER_CITY": "Köln", "RAILGUN_HEADER_TWICE": "2",
+              "RAILGUN_HEADER_EMPTY": "",
               "RAILGUN_HEADER_BLOB_BASE64": base64.b64encode(BLOB).decode(),
               "RAILGUN_HEADER_ODD_N__ME_": "v", "RAILGUN_OMITTED_HEADERS": "1"}
     for name, value in TRACE:

@@ -35,7 +35,7 @@ def records(node: Node, stream: str) -> list[Any]:
 
 def test_what_kcat_prints_is_imported_without_a_change(node: Node) -> None:
     def kcat(topic: str) -> bytes:
-        command = "kcat", "-b", node.address("kafka"), "-CJeq", "-t", topic, "-Xfetch.wait.max.ms=10"
+        command = "kcat", "-b", node.address("kafka"), "-CJeqt", topic, "-Xfetch.wait.max.ms=10"
         return subprocess.check_output(command, timeout=PATIENCE).replace(topic.encode(), b"")
 
     node.adminctl("stream", "ensure", "original")
@@ -53,7 +53,8 @@ def test_what_kcat_prints_is_imported_without_a_change(node: Node) -> None:
 
 def test_what_rpk_prints_is_imported_indented_or_not(node: Node) -> None:
     for name, indent in ("indented", 2), ("compact", None):
-        assert load(node, name, "".join(json.dumps(each, indent=indent) + "\n" for each in RPK)) == ""
+        printed = "".join(json.dumps(each, indent=indent) + "\n" for each in RPK)
+        assert load(node, name, printed) == ""
         assert records(node, name) == [
             {"event_ms": 1700000000000, "key": "ann", "payload": RPK[0]["value"],
              "headers": [{"name": "h", "value": "1"}, {"name": "h", "value": "2"}]},
