@@ -183,7 +183,7 @@ def succeed(method: str, path: str) -> Response:
     queries = {f"{GROUP}/seek": "?to=first", f"{GROUP}/dead-letters/replay": "?offsets=all",
                f"{GROUP}/dead-letters/drop": "?offsets=all",
                "/v1/streams/{stream}/purge": "?before=1", "/v1/cluster": "?daemons=true",
-               "/v1/nodes/{node}/drain": "?force=true",
+               "/v1/nodes/{node}/drain": "?force=true", "/v1/trace": "?value=k",
                "/v1/can-i": "?verb=pub&resource=stream:orders"}
     return call(method, url + queries.get(path, ""))
 
