@@ -174,10 +174,15 @@ static int user_unbind(struct ctl *ctl)
     binding.has_barred = given_bar || given_forget;
     binding.barred = given_bar;
     int result = access_connect_root(ctl, NULL);
-    result = result != 0 ? result : access_change(ctl, &request, ctl->what);
-    return result != 0 ? result
-                       : report_result(ctl, "user", request.user,
-                                       is_barred(ctl, &request) ? "barred" : "unbound");
+    if (result != 0) {
+        return result;
+    }
+    result = access_change(ctl, &request, ctl->what);
+    if (result != 0) {
+        return result;
+    }
+    return report_result(ctl, "user", request.user,
+                         is_barred(ctl, &request) ? "barred" : "unbound");
 }
 
 static void put_bindings(struct output *out, const Railgun__User *user)

@@ -32,8 +32,7 @@ struct sheet {
 
 struct client_kind {
     const char *name;
-    const char *gateway; /* the option of `adminctl up` */
-    size_t address_at;   /* in ClusterNodeInfo */
+    size_t address_at; /* in ClusterNodeInfo */
     void (*put)(struct sheet *sheet);
     bool is_for_shell; /* its lines are variables of the environment; else they are properties */
 };
@@ -132,7 +131,7 @@ static void put_amqp(struct sheet *self)
     put(self, "AMQP_CA_FILE", self->settings->ca_file);
 }
 
-#define ADDRESS(protocol) #protocol, offsetof(Railgun__ClusterNodeInfo, protocol)
+#define ADDRESS(protocol) offsetof(Railgun__ClusterNodeInfo, protocol)
 
 static const struct client_kind KINDS[] = {
     {"kafka", ADDRESS(kafka), put_librdkafka, false},
@@ -191,10 +190,8 @@ static int find_gateways(struct ctl *ctl, struct client_settings *self)
     }
     if (addresses.size == 0) {
         return ctl_fail_with(ERR_NOT_FOUND, "no node has a gateway for this protocol",
-                             STR_FORMAT(128,
-                                        "restart a node with `adminctl up --%s`, or see "
-                                        "docs/operate/configure.md",
-                                        self->kind->gateway),
+                             "start a gateway, as with `adminctl up --kafka --nats --amqp`: "
+                             "see docs/operate/configure.md",
                              "cannot make settings for %s", self->kind->name);
     }
     (void) str_format(self->addresses, sizeof(self->addresses), "%s", buf_text(&addresses));

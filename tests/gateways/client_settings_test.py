@@ -6,8 +6,13 @@ import subprocess
 from pathlib import Path
 
 import pika  # type: ignore[import]
-from gateway_node import PATIENCE, Node, main, node_command, run
-from kafka_test import kcat_fails, login
+from gateway_cluster import enter_network
+from gateway_node import PATIENCE, Node, main, node_command, run, wait_for
+from kafka_test import kcat_fails, login, token_of
+from rights_native import client_address
+
+PORTS = "--nats-port", "0", "--kafka-port", "0", "--amqp-port", "0"
+FAR = "10.9.0.1"  # in the test's own network; its clients count as those of another machine
 
 
 def attempt(node: Node, folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
@@ -54,6 +59,25 @@ def test_pika_takes_the_settings_for_amqp(node: Node) -> None:
     assert "mails" in node.adminctl("-N", "mailer", "queue", "ls")
 
 
+def test_other_machines_get_each_gateway_and_need_tls(_: Node) -> None:
+    env = {"RAILGUN_FRONTD_LISTEN_ADVERTISE": FAR}
+    options = *PORTS, "--listen", FAR, "--cluster-port"
+    with Node(*options, "7480", env=env) as node:
+        joining = "--join", node.adminctl("cluster", "token").strip()
+        with Node(*options, "7580", *joining, env=env) as second:
+            both, web = (node, second), "https://%s:%d/v1/cluster" % client_address(node)
+            token = token_of(node, "user", "add", "watcher", "--role", "operator")
+            status = "curl", "-sk", "--noproxy", "*", "--oauth2-bearer", token, web
+            wait_for(lambda: second.address("nats") in run(*status))
+            nats = pasted_into_a_shell(settings_of(node, "ships", "nats"))
+            assert nats["NATS_URL"] == ",".join(f"tls://{each.address('nats')}" for each in both)
+            assert "own" in run(*node_command("nats_settings.mjs"), env=nats)
+            test_kcat_takes_the_settings_for_kafka(node)
+            test_pika_takes_the_settings_for_amqp(node)
+            said = kcat_fails(node, "-L", "-m1", *login(nats["NATS_PASSWORD"]))
+            assert "needs TLS: set security.protocol=SASL_SSL" in said
+
+
 def test_a_new_token_comes_with_settings_as_json(node: Node) -> None:
     node.adminctl("user", "add", "scanner", "--role", "read")
     words = "-o", "json", "user", "token", "add", "scanner", "--for", "kafka"
@@ -86,5 +110,6 @@ def test_a_refused_kafka_login_does_not_tell_whether_the_name_exists(node: Node)
             assert "wrong user name or password: the gateway's log has the cause (after" in said
 
 
-if __name__ == "__main__":
-    main(globals(), "--nats-port", "0", "--kafka-port", "0", "--amqp-port", "0")
+if __name__ == "__main__" and enter_network():
+    run("sh", "-ec", f"ip link set lo up; ip address add {FAR}/32 dev lo")
+    main(globals(), *PORTS)

@@ -13,7 +13,6 @@ from typing import Any
 
 import amqp_monitor_test
 import pika  # type: ignore[import]
-import websockets  # type: ignore[import]
 from amqp_wire import Wire, raw
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
 from kafka.protocol import admin  # type: ignore[import]
@@ -24,9 +23,10 @@ from kafka_wire_test import Client
 from nats_test import Raw
 from oidc_issuer import Issuer, Key
 from rights_native import ERRORS, Link, client_address, decode, encode
+from websockets.client import connect
 
 PORTS = "--nats-port", "0", "--kafka-port", "0", "--amqp-port", "0"
-ANN = {"sub": "u-17", "email": "ann@corp.example"}
+ANN: dict[str, object] = {"sub": "u-17", "email": "ann@corp.example"}
 
 
 def node_of(issuer: Issuer, *options: str) -> Node:
@@ -75,9 +75,10 @@ def amqp_admits(node: Node, token: str) -> bool:
 def socket_admits(node: Node, token: str) -> bool:
     async def greet() -> bool:
         frame = encode("Frame", {"corr": 1, "hello": {"auth": auth(token)}})
-        async with websockets.connect("ws://%s:%d/v1/socket" % client_address(node)) as socket:
+        async with connect("ws://%s:%d/v1/socket" % client_address(node)) as socket:
             await socket.send(len(frame).to_bytes(4, "little") + frame)
-            return "hello_ok" in decode("Frame", (await socket.recv())[4:])
+            answer = await socket.recv()
+            return isinstance(answer, bytes) and "hello_ok" in decode("Frame", answer[4:])
 
     return asyncio.run(greet())
 
@@ -101,7 +102,7 @@ PROTOCOLS: dict[str, Callable[[Node, str], bool]] = {
 def test_every_protocol_admits_the_same_tokens(_: Node) -> None:
     with company() as (issuer, node):
         add(node, "shop", "oidc:shop@clients", "--role", "write")
-        staff = {**ANN, "groups": ["staff"]}
+        staff: dict[str, object] = {**ANN, "groups": ["staff"]}
         many = ["staff", *(f"{number:036}" for number in range(100))]
         good = issuer.token(), issuer.token(**staff), issuer.token(**ANN, groups=many)
         header, _claims, signature = good[0].split(".")
@@ -129,7 +130,7 @@ def test_a_login_waits_for_a_new_key(_: Node) -> None:
         assert user_of(node, issuer.token(groups="staff")) == "staff"
 
 
-def test_adminctl_and_the_audit_log_name_the_person(_: Node) -> None:
+def test_adminctl_the_audit_log_and_the_connections_name_the_person(_: Node) -> None:
     with company() as (issuer, node):
         token = issuer.token(**ANN, groups=["staff", *(f"{n:036}" for n in range(200))])
         env = {"RAILGUN_SERVER": "railgun://%s@%s:%d" % (token, *client_address(node))}
@@ -139,6 +140,10 @@ def test_adminctl_and_the_audit_log_name_the_person(_: Node) -> None:
         named = 'identity="claim:groups=staff" holder="oidc:u-17" person="ann@corp.example"'
         log = node.dir / "log/frontd.log"
         wait_for(lambda: any(named in x and '"anns"' in x for x in log.read_text().splitlines()))
+        nats = Raw(node, auth_token=token)
+        assert nats.ask() == ""
+        listed = json.loads(node.adminctl("-o", "json", "connection", "ls"))
+        assert [x["person"] for x in listed if x["protocol"] == "nats"] == ["ann@corp.example"]
 
 
 def test_a_ticket_hides_a_long_token_and_keeps_its_namespace(_: Node) -> None:
