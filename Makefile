@@ -232,7 +232,7 @@ clean: ## remove everything built
 	rm -rf build
 
 format: ## let clang-format have its way
-	clang-format -i $$(git ls-files -co --exclude-standard '*.c' '*.h' '*.java')
+	clang-format -i $$(git ls-files -co --exclude-standard '*.c' '*.h' '*.java' ':!tests/compat' ':!tests/lint/bad')
 
 fields: $(B)/bin/adminctl ## write the generated parts of the manual: fields and commands
 	@mkdir -p build
