@@ -6,6 +6,7 @@ import { status, watchCluster } from "./cluster.js";
 import {
   badge, button, card, field, form, h, heading, note, patch, select, textOf,
 } from "./dom.js";
+import { exchange, exchanges } from "./exchanges.js";
 import { group, groups } from "./groups.js";
 import {
   findIssuer, finishLogin, goToIssuer, grant, hasExpired, issuerLogOutUrl,
@@ -33,10 +34,10 @@ import { trace } from "./trace.js";
 const VIEWS = new Map(Object.entries({
   "": overview, nodes, streams, groups, topics, mirrors, connections, users, "mirrors/*": mirror,
   "streams/*": stream, "streams/*/records": records, "streams/*/groups/*": group,
-  "streams/*/timers": timers, trace,
+  "streams/*/timers": timers, trace, exchanges, "exchanges/*": exchange,
 }));
-const MENU =
-  ["Overview", "Nodes", "Streams", "Groups", "Topics", "Trace", "Mirrors", "Connections", "Users"];
+const MENU = ["Overview", "Nodes", "Streams", "Groups", "Topics", "Exchanges", "Trace", "Mirrors",
+  "Connections", "Users"];
 const FOR_OPERATORS = ["nodes", "mirrors", "connections", "users"];
 const SILENT_MS = 8000; // after this time without an answer, twice, the node counts as gone
 
