@@ -2,6 +2,8 @@
  * JSON. Must never decide about rights: the session does, as for adminctl. */
 #include "frontd/http/dashboard/operate.h"
 
+#include <inttypes.h>
+
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/gateways/amqp_show.h"
@@ -126,14 +128,35 @@ static void describe(struct web_call *call, Railgun__Kind kind, const char *para
     ask(call, BODY(DESCRIBE), &body);
 }
 
+static void on_node_changed(struct web_call *call, const struct gateway_answer *answer)
+{
+    if (answer->type != BODY(CLUSTER_OK)) {
+        return;
+    }
+    struct cluster_ok_view ok = cluster_ok_view(answer->body);
+    LOCAL_BUF(json);
+    buf_append_text(&json, "{\"waiting\": ");
+    json_quoted(&json, ok.waiting);
+    buf_printf(&json, ", \"needed_by_count\": %" PRIu32 ", \"needed_by\": [", ok.needed_by_count);
+    struct span stream;
+    for (size_t i = 0; view_next_bytes(&ok.needed_by, &stream); i++) {
+        buf_append_text(&json, i != 0 ? ", " : "");
+        json_quoted(&json, stream);
+    }
+    buf_append_text(&json, "]}\n");
+    web_respond(call, STATUS_OK, WEB_JSON, buf_span(&json));
+}
+
 static void change_node(struct web_call *call, Railgun__Cluster__Op op)
 {
+    static const struct web_events events = {.on_answer = on_node_changed};
     LOCAL_BUF(body);
     bool is_forced = false;
+    call->events = &events;
     if (web_param_flag(call, "force", &is_forced)) {
         VIEW_WRITE(&body, cluster, WITH(op, op), .force = is_forced, .can_wait = true);
         put_number(&body, CLUSTER__NODE, call, "node", UINT32_MAX);
-        ask(call, BODY(CLUSTER), &body);
+        web_ask(call, 0, BODY(CLUSTER), buf_span(&body));
     }
 }
 
