@@ -6,6 +6,7 @@
 #include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/show/words.h"
+#include "common/wire/stall_causes.h"
 
 enum { NAME_SHOWN_BYTES = 80 };
 
@@ -29,27 +30,27 @@ static void append_reason(struct buf *out, const Railgun__GroupStall *stall)
     if (stall->has_partition) {
         buf_printf(out, "in partition %" PRIu32 ", ", stall->partition);
     }
-    if (is_cause(stall, "no_member")) {
+    if (is_cause(stall, STALL_NO_MEMBER)) {
         buf_append_text(out, "messages wait, and no consumer is attached");
-    } else if (is_cause(stall, "paused")) {
+    } else if (is_cause(stall, STALL_PAUSED)) {
         buf_append_text(out, "messages wait, and the group is paused");
-    } else if (is_cause(stall, "member_holds")) {
+    } else if (is_cause(stall, STALL_MEMBER_HOLDS)) {
         append_member(out, stall->member);
         buf_printf(out, " holds offset %" PRIu64 ", and does not acknowledge it", stall->offset);
-    } else if (is_cause(stall, "not_reading")) {
+    } else if (is_cause(stall, STALL_NOT_READING)) {
         append_member(out, stall->member);
         buf_append_text(out, " is attached, but asks for no messages");
-    } else if (is_cause(stall, "no_commit")) {
+    } else if (is_cause(stall, STALL_NO_COMMIT)) {
         append_member(out, stall->member);
         buf_printf(out, " does not commit beyond Kafka's offset %" PRIu64, stall->offset - 1);
-    } else if (is_cause(stall, "retrying")) {
+    } else if (is_cause(stall, STALL_RETRYING)) {
         buf_printf(out, "offset %" PRIu64 " fails or misses its deadline again and again",
                    stall->offset);
     } else if (stall->target != NULL) {
         buf_printf(out, "its dead-letter stream %s %s", stall->target,
-                   is_cause(stall, "target_missing") ? "does not exist"
-                                                     : "is full, or refuses messages");
-    } else if (is_cause(stall, "target_full")) {
+                   is_cause(stall, STALL_TARGET_MISSING) ? "does not exist"
+                                                         : "is full, or refuses messages");
+    } else if (is_cause(stall, STALL_TARGET_FULL)) {
         buf_append_text(out, "the target of its dead letters or outputs refuses them");
     } else {
         buf_append_text(out, or_empty(stall->cause)); /* from a newer server */
@@ -61,25 +62,25 @@ static void append_remedy(struct buf *out, const Railgun__GroupStall *stall, con
 {
     const char *where = stall->has_partition ? HINT("--partition %u", stall->partition) : "";
     const char *connection = stall->member != NULL ? stall->member->connection : NULL;
-    if (is_cause(stall, "no_member")) {
+    if (is_cause(stall, STALL_NO_MEMBER)) {
         buf_append_text(out, "start a consumer, or delete the group if nobody needs it");
-    } else if (is_cause(stall, "paused")) {
+    } else if (is_cause(stall, STALL_PAUSED)) {
         buf_printf(out, "resume the group: `%s`",
                    HINT("adminctl group resume %s %s", stream, group));
-    } else if (is_cause(stall, "member_holds") && stall->member != NULL) {
+    } else if (is_cause(stall, STALL_MEMBER_HOLDS) && stall->member != NULL) {
         buf_printf(out, "release the member's messages: `%s`",
                    HINT("adminctl group release %s %s --member %" PRIu64 " %-s", stream, group,
                         stall->member->member, where));
-    } else if (is_cause(stall, "not_reading") || is_cause(stall, "no_commit")) {
+    } else if (is_cause(stall, STALL_NOT_READING) || is_cause(stall, STALL_NO_COMMIT)) {
         buf_append_text(out, "repair or restart that consumer");
-    } else if (is_cause(stall, "retrying")) {
+    } else if (is_cause(stall, STALL_RETRYING)) {
         buf_append_text(out, "repair the consumer or receiver, or give the group dead letters");
-    } else if (is_cause(stall, "target_missing")) {
+    } else if (is_cause(stall, STALL_TARGET_MISSING)) {
         buf_append_text(out, "undelete or create that stream");
-    } else if (is_cause(stall, "target_full")) {
+    } else if (is_cause(stall, STALL_TARGET_FULL)) {
         buf_append_text(out, "make room in the target, or raise its limit");
     }
-    if (connection != NULL && !is_cause(stall, "retrying")) {
+    if (connection != NULL && !is_cause(stall, STALL_RETRYING)) {
         buf_printf(out, "; or close its connection: `%s`",
                    HINT("adminctl connection close %s", connection));
     }

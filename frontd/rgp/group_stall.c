@@ -6,11 +6,12 @@
 #include "common/base/str.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/pb.h"
+#include "common/wire/stall_causes.h"
 
 void group_stall_append_named(struct buf *out, struct span answer, uint32_t number,
                               struct span stall, struct span owner)
 {
-    if (owner.size == 0 || !span_is(group_stall_view(stall).cause, "no_commit")) {
+    if (owner.size == 0 || !span_is(group_stall_view(stall).cause, STALL_NO_COMMIT)) {
         buf_append(out, answer);
         return;
     }

@@ -14,7 +14,7 @@ struct stream;
 struct loop *logd_loop(struct logd *self);
 struct members *logd_members(struct logd *self);
 struct metrics *logd_metrics(struct logd *self);
-struct events *logd_events(struct logd *self); /* logd/base/events.h */
+struct events *logd_events(struct logd *self);           /* logd/base/events.h */
 uint64_t logd_stalled_after_ms(const struct logd *self); /* the setting groups.stalled_after */
 
 /* Ask the catalogue to delete an unused consumer group. The group is then deleted as usual, or

@@ -2,6 +2,7 @@
  * time, or do not match its filter. Reads at most one small page for each question. */
 #include "logd/consumers/stall.h"
 
+#include "common/wire/stall_causes.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/stream/lead.h"
@@ -145,12 +146,12 @@ static bool find_target(struct hosted *hosted, struct stall *stall)
         struct span spec = buf_span(&group_replicated(hosted->group)->spec);
         bool is_missing =
             hosted->progress.error == ERR_NOT_FOUND || hosted->progress.error == ERR_STREAM_DELETED;
-        stall->cause = is_missing ? "target_missing" : "target_full";
+        stall->cause = is_missing ? STALL_TARGET_MISSING : STALL_TARGET_FULL;
         stall->target = dlq_spec_view(group_spec_view(spec).dlq).stream;
         stall->offset = group_dying_lowest(hosted->group);
     } else if (deaths_hold_up(hosted->group) ||
                (queue_of_group(hosted) != NULL && queue_letters(hosted->groups).count != 0)) {
-        stall->cause = "target_full";
+        stall->cause = STALL_TARGET_FULL;
     }
     return stall->cause != NULL;
 }
@@ -214,9 +215,9 @@ static void blame_waiting(const struct hosted *hosted, struct stall *stall)
     bool has_consumer;
     stall->member = find_idler(hosted, &has_consumer);
     if (!has_consumer) {
-        stall->cause = hosted->kafka_members != 0 ? "no_commit" : "no_member";
+        stall->cause = hosted->kafka_members != 0 ? STALL_NO_COMMIT : STALL_NO_MEMBER;
     } else if (stall->member != NULL) {
-        stall->cause = "not_reading";
+        stall->cause = STALL_NOT_READING;
     }
 }
 
@@ -230,12 +231,12 @@ static struct stall judge_idle(struct hosted *hosted, const struct group_numbers
     bool is_paused = group_is_paused(hosted->group);
     bool has_begun = numbers->in_flight + numbers->ready + numbers->delayed != 0;
     if (has_begun && (is_paused || is_retried(hosted, oldest, held.member != NULL))) {
-        stall.cause = is_paused ? "paused" : "retrying";
+        stall.cause = is_paused ? STALL_PAUSED : STALL_RETRYING;
         bool is_push = group_replicated(hosted->group)->limits.is_push; /* its member is pushd */
         stall.member = is_paused || is_push ? NULL : held.member;
         stall.offset = oldest;
     } else if (held.member != NULL) {
-        held.cause = "member_holds";
+        held.cause = STALL_MEMBER_HOLDS;
         return held;
     } else {
         stall.offset = first_waiting(hosted, numbers);
@@ -243,7 +244,7 @@ static struct stall judge_idle(struct hosted *hosted, const struct group_numbers
             return (struct stall){0};
         }
         if (is_paused) {
-            stall.cause = "paused";
+            stall.cause = STALL_PAUSED;
         } else {
             blame_waiting(hosted, &stall);
         }
@@ -289,7 +290,7 @@ struct stall stall_of(struct hosted *hosted, uint64_t lag)
         return if_long(self, judge_idle(hosted, &numbers, held, idle_ms));
     }
     /* Other messages are finished, so only the oldest one can be stuck. */
-    held.cause = held.offset == kept_from(self, numbers.floor + 1) ? "member_holds" : NULL;
+    held.cause = held.offset == kept_from(self, numbers.floor + 1) ? STALL_MEMBER_HOLDS : NULL;
     return if_long(self, held);
 }
 
@@ -304,7 +305,7 @@ struct stall stall_of_unused(const struct groups *self, uint64_t group_id)
     }
     struct stall stall = {.offset = first_wanted(self, watch, spec, filter, 1)};
     if (stall.offset != 0) {
-        stall.cause = "no_member";
+        stall.cause = STALL_NO_MEMBER;
         stall.for_ms = waited_ms(self, NULL, stall.offset, idle_ms);
     }
     return if_long(self, stall);

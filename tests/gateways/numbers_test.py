@@ -144,7 +144,7 @@ def check_group(node: Node, stream: str, group: str) -> None:
 def check_connection(node: Node, protocol: str) -> None:
     """The client's connection has counted what it has sent."""
     listed = [each for each in ask(node, "connection", "ls") if each["protocol"] == protocol]
-    busiest = max(listed, key=lambda each: each["bytes_in"])
+    busiest = max(listed, key=lambda each: int(each["bytes_in"]))
     assert busiest["bytes_in"] > STORED * len(BODY) and busiest["bytes_out"] > 0, listed
 
 
@@ -167,7 +167,7 @@ def test_each_number_counts_the_traffic_of_each_protocol(node: Node) -> None:
 def test_the_client_that_floods_comes_first_with_its_token(node: Node) -> None:
     token = node.adminctl("user", "add", "loud", "--role", "write").strip()
     node.adminctl("stream", "ensure", "flooded", "--max-records", "10")
-    command = [node.program, "pub", "flooded"]
+    command = [str(node.program), "pub", "flooded"]
     env = os.environ | {"RAILGUN_SERVER": token}
     with subprocess.Popen(command, stdin=PIPE, stdout=DEVNULL, env=env) as publisher:
 
