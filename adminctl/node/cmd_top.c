@@ -139,8 +139,12 @@ static int take_sample(struct ctl *ctl, const char *what, struct top_sample *ret
 {
     struct top_sample sample = {.at_ms = ctl_now_ms()};
     int result = add_daemons(ctl, what, &sample);
-    result = result == 0 ? add_connections(ctl, what, &sample) : result;
-    result = result == 0 ? add_namespaces(ctl, what, &sample) : result;
+    if (result == 0) {
+        result = add_connections(ctl, what, &sample);
+    }
+    if (result == 0) {
+        result = add_namespaces(ctl, what, &sample);
+    }
     if (result != 0) {
         top_release(&sample);
         return result;
