@@ -20,7 +20,7 @@ static const char *given_stream;
 static const char *given_from = TRACE_FROM_DEFAULT;
 static const char *given_to;
 static bool given_payload;
-static uint64_t given_count = UINT64_MAX;
+static uint64_t given_count = 1000;
 static const struct option_spec trace_specs[] = {
     {"header", 0, OPTION_TEXT, &given_header, "NAME", "look only at the headers of this name"},
     {"payload", 0, OPTION_FLAG, &given_payload, NULL, "also find payloads that contain VALUE"},
@@ -28,25 +28,27 @@ static const struct option_spec trace_specs[] = {
     {"from", 0, OPTION_TEXT, &given_from, "WHEN",
      "first, or @TIME, as in @2026-11-20 or @-7d; default " TRACE_FROM_DEFAULT},
     {"to", 0, OPTION_TEXT, &given_to, "@TIME", "only records that were stored before this time"},
-    {"count", 'n', OPTION_NUMBER, &given_count, "N", "stop the search after N records"},
+    {"count", 'n', OPTION_NUMBER, &given_count, "N",
+     "stop the search after N records (default 1000)"},
 };
 
-/* Append all pages to `pages`, where they form one TraceOk. Returns an exit code. */
+/* Append the pages to `pages`, where they form one TraceOk, until there are more records than
+ * --count. Returns an exit code. */
 static int search(struct ctl *ctl, Railgun__Trace request, struct buf *pages)
 {
     struct trace_ok_view sums = {.has_searched = true, .has_streams = true, .has_denied = true};
     struct progress progress;
     LOCAL_BUF(cursor);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
     uint64_t found = 0;
+    int error = 0;
     progress_start(&progress, "searched", 0, 0);
     do {
         LOCAL_BUF(answer);
-        LOCAL_MESSAGE(Railgun__Error, refusal);
         request.cursor = cursor.size != 0 ? borrowed(buf_text(&cursor)) : NULL;
-        int error = ask_for_bytes(ctl, &request.base, &answer, &refusal);
+        error = ask_for_bytes(ctl, &request.base, &answer, &refusal);
         if (error != 0) {
-            (void) progress_stop(&progress); /* its time is not shown */
-            return ask_explain(ctl, error, refusal, "trace");
+            break;
         }
         struct trace_ok_view page = trace_ok_view(buf_span(&answer));
         pb_append_without(pages, buf_span(&answer), TRACE_OK__CURSOR);
@@ -56,10 +58,10 @@ static int search(struct ctl *ctl, Railgun__Trace request, struct buf *pages)
         sums.streams += page.streams;
         sums.denied += page.denied;
         progress_step(&progress, page.searched);
-    } while (cursor.size != 0 && found < given_count);
-    (void) progress_stop(&progress);
+    } while (cursor.size != 0 && found <= given_count);
+    (void) progress_stop(&progress);          /* its time is not shown */
     (void) trace_ok_view_write(pages, &sums); /* the last value of a field counts */
-    return CTL_OK;
+    return ask_explain(ctl, error, refusal, "trace");
 }
 
 static int compare_records(const void *left, const void *right)
@@ -132,7 +134,7 @@ static int conclude(const Railgun__TraceOk *all, uint64_t from_us)
 {
     int result = CTL_OK;
     const char *extent = STR_FORMAT(
-        200, "%s record%s in %s stream%s%s%s", COUNT_TEXT(all->searched),
+        200, "%s record%s in %s stream%s that you may read%s%s", COUNT_TEXT(all->searched),
         all->searched == 1 ? "" : "s", COUNT_TEXT(all->streams), all->streams == 1 ? "" : "s",
         from_us != 0 ? ", since " : "", from_us != 0 ? TIME_TEXT(from_us) : "");
     if (all->denied != 0) {
@@ -146,11 +148,20 @@ static int conclude(const Railgun__TraceOk *all, uint64_t from_us)
                             "cannot search all of stream '%s': %s: %s", gap->stream, gap->error,
                             gap->detail);
     }
+    if (all->n_records > given_count) {
+        const char *text = STR_FORMAT(100, "more than %s records match, so the search has stopped",
+                                      COUNT_TEXT(given_count));
+        if (!options_has(span_of("count"))) {
+            return ctl_refuse(ERR_TOO_LARGE, "%s: narrow the search, or raise --count", text);
+        }
+        ctl_note("%s", text);
+    }
     if (result != CTL_OK || all->n_records != 0) {
         ctl_note("searched %s", extent);
         return result;
     }
-    return ctl_refuse(ERR_NOT_FOUND, "nothing matches among %s%s", extent,
+    return ctl_refuse(all->denied != 0 ? ERR_DENIED : ERR_NOT_FOUND, "nothing matches among %s%s",
+                      extent,
                       from_us != 0 ? ". To search older records too, add --from first" : "");
 }
 
@@ -177,15 +188,17 @@ static int cmd_trace(struct ctl *ctl)
                                     .stream = borrowed(given_stream)};
     LOCAL_BUF(pages);
     LOCAL_MESSAGE(Railgun__TraceOk, all);
-    int result = search(ctl, request, &pages);
-    if (result != CTL_OK) {
-        return result;
-    }
+    int failure = search(ctl, request, &pages);
     if (SCAN_UNPACK(buf_span(&pages), railgun__trace_ok, &all) != 0) {
         return ctl_refuse(ERR_PROTOCOL, "cannot trace: the server's answer is malformed");
     }
-    result = print(ctl, *all);
-    return result != CTL_OK ? result : conclude(all, from_us);
+    if (failure != CTL_OK && all->n_records == 0) {
+        return failure;
+    }
+    if (print(ctl, *all) != CTL_OK) {
+        return CTL_FAILED;
+    }
+    return failure != CTL_OK ? failure : conclude(all, from_us);
 }
 
 const struct command trace_commands[] = {

@@ -42,6 +42,9 @@ struct sought sought_read(struct span message)
         self.asked.value = trace_id;
     }
     self.is_trace_id = is_trace_id(self.asked.value);
+    for (size_t i = 0; self.is_trace_id && i < self.asked.value.size; i++) {
+        self.lower_id[i] = (uint8_t) tolower(self.asked.value.data[i]);
+    }
     self.is_number = str_to_u64(self.asked.value, &number) == 0 && number <= INT64_MAX &&
                      (self.asked.value.data[0] != '0' || self.asked.value.size == 1);
     self.number = (int64_t) number;
@@ -59,10 +62,16 @@ const char *sought_problem(const struct sought *self)
     return NULL;
 }
 
+static bool is_part_of(const struct sought *self, struct span bytes)
+{
+    struct span lower = span_make(self->lower_id, self->asked.value.size);
+    return contains(bytes, self->asked.value) ||
+           (self->is_trace_id && !span_equal(lower, self->asked.value) && contains(bytes, lower));
+}
+
 bool sought_may_be_in(const struct sought *self, struct span records)
 {
-    return contains(records, self->asked.value) ||
-           (self->is_number && contains(records, span_of("amqp")));
+    return is_part_of(self, records) || (self->is_number && contains(records, span_of("amqp")));
 }
 
 /* Append the part that has matched. Returns true. */
@@ -85,8 +94,8 @@ static bool looks_at(const struct sought *self, struct span name)
 
 static bool header_matches(const struct sought *self, struct span name, struct span value)
 {
-    return looks_at(self, name) && (self->is_trace_id ? contains(value, self->asked.value)
-                                                      : span_equal(value, self->asked.value));
+    return looks_at(self, name) &&
+           (self->is_trace_id ? is_part_of(self, value) : span_equal(value, self->asked.value));
 }
 
 static bool amqp_matches(const struct sought *self, const struct batch_record *record,

@@ -11,8 +11,9 @@ enum { SOUGHT_SIZE_MAX = 4096 };
 /* It borrows the message's bytes. */
 struct sought {
     struct sought_view asked;
-    bool is_trace_id; /* the value may be a part of a header's value */
-    bool is_number;   /* AMQP may have stored the value in binary form, as `number` */
+    bool is_trace_id;     /* the value may be a part of a header's value */
+    uint8_t lower_id[32]; /* the trace ID in lower case, as tracing libraries write it */
+    bool is_number;       /* AMQP may have stored the value in binary form, as `number` */
     int64_t number;
 };
 

@@ -16,8 +16,10 @@
 #include "frontd/catalog/timer_tables.h"
 #include "frontd/rgp/errand.h"
 #include "frontd/rgp/handle.h"
+#include "frontd/rgp/list_topics.h"
 #include "frontd/rgp/trace_words.h"
 #include "frontd/session/auth.h"
+#include "frontd/stream/to_logd.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
@@ -62,6 +64,7 @@ struct trace {
     struct buf name;    /* of the stream; empty: before the first one */
     uint64_t log_group; /* of that stream; 0: its search has ended */
     uint64_t offset;    /* 0: its search has not begun */
+    uint64_t timeouts;  /* streams that the whole search has waited for in vain */
 
     struct dedup_ok_view known_id; /* its numbers, while the record of the ID is looked for */
     struct hit hits[HITS_MAX];
@@ -201,19 +204,24 @@ static void take_pending(struct errand *errand)
     errand_then(errand, take_dead_letters);
 }
 
-static void ask_group(struct trace *self, const struct catalog_stream *stream,
+/* `stored` is NULL for a Kafka group that has members, but no committed offset in this partition. */
+static void ask_group(struct trace *self, const struct catalog_stream *stream, struct span name,
                       const struct catalog_group *stored)
 {
     struct group_answers *group = &self->groups[self->group_count++];
-    buf_set(&group->name, stored->name);
-    kafka_group_name(&group->shown_name, stored->name, stored->spec);
-    group->filter = key_filter_new(group_spec_view(stored->spec).filter);
-    if (!may(self, ACCESS_CONSUME, stored->name)) {
+    struct span spec = stored != NULL ? stored->spec : span_of("");
+    buf_set(&group->name, name);
+    kafka_group_name(&group->shown_name, name, spec);
+    group->filter = key_filter_new(group_spec_view(spec).filter);
+    if (!may(self, ACCESS_CONSUME, name)) {
         group->why_unknown = "you lack the right to consume in this group";
         return;
     }
+    if (stored == NULL) {
+        return;
+    }
     LOCAL_BUF(body);
-    VIEW_WRITE(&body, pending, .stream = stream->name, .group = stored->name,
+    VIEW_WRITE(&body, pending, .stream = stream->name, .group = name,
                .stream_id = uuid_span(&stream->id));
     for (size_t i = 0; i < self->hit_count; i++) {
         pb_append_varint(&body, PENDING__OFFSETS, self->hits[i].offset);
@@ -223,17 +231,25 @@ static void ask_group(struct trace *self, const struct catalog_stream *stream,
 
 static void ask_groups(struct trace *self, const struct catalog_stream *stream)
 {
-    const struct span none = span_of("");
-    self->groups =
-        MEM_NEW_ARRAY(min_u64(stream->group_count, GROUPS_MAX) + 1, struct group_answers);
-    const struct catalog_group *group = NULL;
-    while (self->group_count < GROUPS_MAX &&
-           (group = catalog_next_group(catalog_of(self), stream->namespace_, stream->name,
-                                       group != NULL ? group->name : none, stream->name, none)) !=
-               NULL) {
-        ask_group(self, stream, group);
+    const struct span any = span_of("");
+    struct list_topics topics = {.session = self->errand.session,
+                                 .catalog = catalog_of(self),
+                                 .namespace_ = stream->namespace_};
+    const struct listed_topic topic = list_topics_find(&topics, stream);
+    self->groups = MEM_NEW_ARRAY(GROUPS_MAX, struct group_answers);
+    for (struct span name = any;
+         (name = list_topics_next_group(&topics, &topic, name, any)).size != 0;) {
+        const struct catalog_group *stored = catalog_find_group(topics.catalog, stream, name);
+        if (stored == NULL && list_topics_count_members(&topics, &topic, name) == 0) {
+            continue;
+        }
+        if (self->group_count < GROUPS_MAX) {
+            ask_group(self, stream, name, stored);
+        } else {
+            self->more_groups++;
+        }
     }
-    self->more_groups = (uint32_t) (stream->group_count - self->group_count);
+    list_topics_release(&topics);
     errand_then(&self->errand, take_pending);
 }
 
@@ -243,6 +259,14 @@ static void end_stream(struct trace *self)
 {
     self->log_group = self->offset = 0;
     self->streams++;
+}
+
+static void put_gap(struct trace *self, int error, struct span detail)
+{
+    VIEW_WRITE(&self->page, trace_ok,
+               WITH_MESSAGE(gaps, trace_gap, .stream = buf_span(&self->name),
+                            .error = span_of(err_name(error)),
+                            .detail = detail.size != 0 ? detail : span_of(err_text(error))));
 }
 
 static void take_error(struct trace *self, const struct errand_answer *answer)
@@ -255,13 +279,9 @@ static void take_error(struct trace *self, const struct errand_answer *answer)
     bool is_gone = answer->error == ERR_NOT_FOUND || answer->error == ERR_STREAM_DELETED ||
                    answer->error == ERR_STREAM_CHANGED;
     if (!is_gone) {
-        VIEW_WRITE(&self->page, trace_ok,
-                   WITH_MESSAGE(gaps, trace_gap, .stream = buf_span(&self->name),
-                                .error = span_of(err_name(answer->error)),
-                                .detail = error.detail.size != 0
-                                              ? error.detail
-                                              : span_of(err_text(answer->error))));
+        put_gap(self, answer->error, error.detail);
     }
+    self->timeouts += answer->error == ERR_NO_QUORUM || answer->error == ERR_TIMEOUT;
     uint64_t damaged_last = offset_range_view(error.range).last;
     if (answer->error == ERR_CORRUPT && damaged_last >= max_u64(self->offset, 1)) {
         self->offset = damaged_last + 1;
@@ -300,10 +320,12 @@ static void take_page(struct errand *errand)
             struct hit *hit = &self->hits[self->hit_count++];
             *hit = (struct hit){.offset = walk.offset};
             buf_set(&hit->key, walk.record.key);
-            trace_put_record(&hit->fields, catalog_of(self), stream, &self->sought, &walk);
+            bool is_held_back = page.stable_offset != 0 && walk.offset >= page.stable_offset;
+            trace_put_record(&hit->fields, catalog_of(self), stream, &self->sought, &walk,
+                             is_held_back);
         }
     }
-    self->searched += page.searched;
+    self->searched += page.filtered ? page.searched : page.count;
     self->offset = page.next_offset < page.end_offset ? page.next_offset : AT_IDS;
     if (self->hit_count != 0) {
         ask_groups(self, stream);
@@ -323,7 +345,7 @@ static void ask_page(struct trace *self, const struct catalog_stream *stream)
     errand_ask(&self->errand, 0, BODY(READ),
                VIEW_WRITE(&body, read, .stream = stream->name, .stream_id = uuid_span(&stream->id),
                           .start_view = &start, .max_records = HITS_MAX, .takes_skips = true,
-                          .sought = self->ask.sought));
+                          .uncommitted = true, .sought = self->ask.sought));
     errand_then(&self->errand, take_page);
 }
 
@@ -372,7 +394,7 @@ static void take_id(struct errand *errand)
                VIEW_WRITE(&body, read, .stream = buf_span(&self->name), .max_records = 1,
                           WITH_MESSAGE(start, start, .at = RAILGUN__START__AT__AT_OFFSET,
                                        .offset = id.offset),
-                          .takes_skips = true));
+                          .takes_skips = true, .uncommitted = true));
     errand_then(errand, take_record_of_id);
 }
 
@@ -430,8 +452,8 @@ static void reply(struct trace *self, bool has_more)
 {
     LOCAL_BUF(cursor);
     if (has_more) {
-        buf_printf(&cursor, "%" PRIu64 "/%" PRIu64 "/%s", self->log_group, self->offset,
-                   buf_text(&self->name));
+        buf_printf(&cursor, "%" PRIu64 "/%" PRIu64 "/%" PRIu64 "/%s", self->timeouts,
+                   self->log_group, self->offset, buf_text(&self->name));
     }
     VIEW_WRITE(&self->page, trace_ok, .cursor = buf_span(&cursor), WITH(searched, self->searched),
                WITH(streams, self->streams), WITH(denied, self->denied));
@@ -456,9 +478,18 @@ static void search(struct errand *errand)
             return;
         }
     }
-    if (loop_now_ms(errand->session->frontd->loop) >= self->until_ms ||
-        self->page.size >= PAGE_BYTES) {
+    const struct frontd *frontd = errand->session->frontd;
+    bool lacks_leader =
+        !to_logd_reaches(frontd->logd, stream) && !reach_is_partial(to_logd_reach(frontd->logd));
+    if (loop_now_ms(frontd->loop) >= self->until_ms || self->page.size >= PAGE_BYTES ||
+        (lacks_leader && self->timeouts == 0 && self->page.size != 0)) {
         reply(self, true);
+        return;
+    }
+    if (lacks_leader && self->timeouts != 0) { /* a search waits only once for an election */
+        put_gap(self, ERR_NO_QUORUM, span_of("the stream has no leader that answers"));
+        self->log_group = self->offset = 0;
+        errand_then(errand, search);
         return;
     }
     (self->offset == AT_IDS ? ask_id : ask_page)(self, stream);
@@ -486,7 +517,8 @@ static const char *trace_init(struct trace *self, struct span request)
         buf_set(&self->only, self->ask.stream);
     }
     struct span cursor = self->ask.cursor;
-    if (cursor.size != 0 && (str_to_u64(str_take(&cursor, '/'), &self->log_group) != 0 ||
+    if (cursor.size != 0 && (str_to_u64(str_take(&cursor, '/'), &self->timeouts) != 0 ||
+                             str_to_u64(str_take(&cursor, '/'), &self->log_group) != 0 ||
                              str_to_u64(str_take(&cursor, '/'), &self->offset) != 0)) {
         return "cursor: that is not the cursor of an earlier answer";
     }

@@ -94,7 +94,7 @@ static void put_place(struct buf *out, const struct catalog *catalog,
 
 void trace_put_record(struct buf *out, const struct catalog *catalog,
                       const struct catalog_stream *stream, const struct sought *sought,
-                      const struct record_walk *walk)
+                      const struct record_walk *walk, bool is_held_back)
 {
     const struct batch_record *record = &walk->record;
     struct span timer_of = timer_tables_target(stream);
@@ -107,7 +107,11 @@ void trace_put_record(struct buf *out, const struct catalog *catalog,
     (void) sought_matches(sought, record, &where); /* the caller has seen that it does */
     put_users_text(&matched, "", buf_span(&where), TEXT_SHOWN_BYTES);
     put_users_text(&payload, "", record->payload, PAYLOAD_SHOWN_BYTES);
-    put_note(&note, record, timer_of.size != 0);
+    if (is_held_back) {
+        buf_append_text(&note, "a record in or behind an open Kafka transaction");
+    } else {
+        put_note(&note, record, timer_of.size != 0);
+    }
     put_place(out, catalog, stream);
     VIEW_WRITE(out, traced_record, .offset = walk->offset, .ts_us = walk->ts_us,
                .matched = buf_span(&matched),
@@ -152,8 +156,8 @@ static void put_dead_letter(struct buf *out, const struct dead_letter_view *lett
 static const char *put_state(struct buf *out, const struct trace_state *self)
 {
     const struct pending_range_view *pending = &self->pending;
-    bool is_open = pending->state != STATE(UNDELIVERED) && pending->state != STATE(DONE) &&
-                   pending->state != STATE(BYPASSED);
+    bool is_open = pending->has_state && pending->state != STATE(UNDELIVERED) &&
+                   pending->state != STATE(DONE) && pending->state != STATE(BYPASSED);
     if (self->why_unknown != NULL) {
         buf_printf(out, "unknown: %s", self->why_unknown);
         return "unknown";

@@ -8,10 +8,11 @@
 
 #include "frontd/catalog/catalog.h"
 
-/* Append the fields of a TracedRecord, without its groups. The record must match. */
+/* Append the fields of a TracedRecord, without its groups. The record must match.
+ * `is_held_back`: an open transaction hides the record from consumers. */
 void trace_put_record(struct buf *out, const struct catalog *catalog,
                       const struct catalog_stream *stream, const struct sought *sought,
-                      const struct record_walk *walk);
+                      const struct record_walk *walk, bool is_held_back);
 /* The same for a record that is removed, and that the stream still knows by its message ID. */
 void trace_put_removed(struct buf *out, const struct catalog *catalog,
                        const struct catalog_stream *stream, const struct sought *sought,

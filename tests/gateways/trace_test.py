@@ -10,6 +10,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from amqp_wire import Wire, message
+from confluent_kafka import Consumer, Producer  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, run, wait_for
 from kafka_share_client import REJECT, Worker, configure
 from kafka_wire_test import Client
@@ -70,6 +71,7 @@ def test_an_order_is_followed_from_amqp_through_kafka_into_a_dead_letter(node: N
     wait_for(lambda: "its copy is at offset 1 of failed" in node.adminctl("trace", "c-1"))
     for value, part in {"m-1": "message_id", "c-1": "correlation_id", "4711": "header order",
                         "eu.paid": "key", TRACE_ID: "header traceparent",
+                        TRACE_ID.upper(): "header traceparent",
                         TRACEPARENT: "header traceparent"}.items():
         assert places(node, value) == [("orders", 1, part), ("failed", 1, part)], value
     original, copy = trace(node, "m-1")
@@ -152,28 +154,52 @@ def test_records_of_kafka_and_nats_are_found(node: Node) -> None:
     assert (click["shown_stream"], click["partition"], click["size"]) == ("clicks", 2, 500)
     assert trace(node, "o-5", "--stream", "clicks") == [click]
     assert "clicks, partition 2, offset 1 (Kafka's 0)" in node.adminctl("trace", "o-5")
+    reader = Consumer({"bootstrap.servers": node.address("kafka"), "group.id": "views",
+                       "enable.auto.commit": False, "auto.offset.reset": "earliest"})
+    reader.subscribe(["clicks"])
+    got = reader.poll(PATIENCE)
+    wait_for(lambda: states(trace(node, "o-5", "--stream", "clicks")[0]) == {"views": "waiting"})
+    reader.commit(got, asynchronous=False)
+    assert states(trace(node, "o-5", "--stream", "clicks")[0]) == {"views": "done"}
+    reader.close()
+
+
+def test_records_behind_an_open_transaction_are_found(node: Node) -> None:
+    node.adminctl("stream", "ensure", "ledger")
+    producer = Producer({"bootstrap.servers": node.address("kafka"), "transactional.id": "t"})
+    producer.init_transactions(PATIENCE)
+    producer.begin_transaction()
+    producer.produce("ledger", b"open", key=b"entry-7")
+    assert producer.flush(PATIENCE) == 0
+    node.adminctl("pub", "ledger", "plain", "--key", "entry-7")
+    assert ["open Kafka transaction" in each["note"] for each in trace(node, "entry-7")] == [True] * 2
+    producer.abort_transaction(PATIENCE)
+    wait_for(lambda: [each["payload"] for each in trace(node, "entry-7")] == ["plain"])
 
 
 def test_time_bounds_the_search_and_pages_lose_no_match(node: Node) -> None:
     node.adminctl("stream", "ensure", "hay")
-    lines = "".join(f"{'needle' if i % 50 == 7 else 'straw'} {i:0400}\n" for i in range(50_000))
+    lines = "".join(f"{'needle' if i % 60 == 7 else 'straw'} {i:0400}\n" for i in range(50_000))
     node.adminctl("pub", "hay", stdin=lines)
     between = f"@{time.time():.6f}"
     node.adminctl("pub", "hay", "needle")
-    wanted = [("hay", offset, "payload") for offset in [*range(8, 50_000, 50), 50_001]]
+    wanted = [("hay", offset, "payload") for offset in [*range(8, 50_000, 60), 50_001]]
     assert places(node, "needle") == [] and places(node, "needle", "--payload") == wanted
     assert places(node, "needle", "--payload", "--to", between) == wanted[:-1]
     assert places(node, "needle", "--payload", "--from", between) == wanted[-1:]
     assert places(node, "needle", "--payload", "-n", "3") == wanted[:3]
+    common = attempt(node, "trace", "straw", "--payload", "-o", "json")
+    assert common.returncode != 0 and "more than 1,000 records match" in common.stderr
+    assert len(json.loads(common.stdout)["records"]) == 1000
     assert node.adminctl("read", "hay", "--grep", "needle", "-f", "%o ").split() == [
         str(offset) for _, offset, _ in wanted]
     port = (node.dir / "run/frontd-0.port").read_text().split()[0]
-    query, found, pages = {"value": "needle", "payload": "true", "stream": "hay"}, [], []
+    query, pages = {"value": "needle", "payload": "true", "stream": "hay"}, list[Any]()
     while not pages or "cursor" in pages[-1]:
         query |= {"cursor": pages[-1]["cursor"]} if pages else {}
         url = f"http://127.0.0.1:{port}/v1/trace?{urlencode(query)}"
         pages.append(json.loads(run("curl", "-sf", "--noproxy", "*", url)))
-        found += pages[-1]["records"]
+    found = [record for page in pages for record in page["records"]]
     assert len(pages) > 1 and found == trace(node, "needle", "--payload")
     assert sum(page["searched"] for page in pages) == 50_001
 
@@ -194,8 +220,8 @@ def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:
     answer = json.loads(done.stdout)
     assert [states(each) for each in answer["records"]] == [{"mine": "dead", "others": "unknown"}]
     assert answer["denied"] == 1 and "secret" not in done.stdout + done.stderr
-    for name in "secret", "missing":
-        refused = subprocess.run([node.program, "trace", "k-77", "--stream", name], env=user,
+    for words in ["k-77", "--stream", "secret"], ["k-77", "--stream", "missing"], ["unknown"]:
+        refused = subprocess.run([node.program, "trace", *words], env=user,
                                  capture_output=True, check=False)
         assert refused.returncode == 6
     assert trace(node, "k-77", "--namespace", "other") == []
@@ -207,12 +233,14 @@ def test_wrong_searches_are_refused(node: Node) -> None:
         assert attempt(node, "trace", *words).returncode == code, words
 
 
-def test_a_stream_that_does_not_answer_is_reported(_: Node) -> None:
+def test_streams_that_do_not_answer_are_reported(_: Node) -> None:
     with Node(env={"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "2s"}) as node:
-        node.adminctl("stream", "ensure", "away")
+        for name in "away-1", "away-2":
+            node.adminctl("stream", "ensure", name)
         with node.hang("logd"):
             done = attempt(node, "trace", "x")
-    assert done.returncode == 5 and "cannot search all of stream 'away'" in done.stderr, done.stderr
+    assert done.returncode == 5, done.stderr
+    assert done.stderr.count("cannot search all of stream 'away-") == 2, done.stderr
 
 
 if __name__ == "__main__":

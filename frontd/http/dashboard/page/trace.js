@@ -34,9 +34,10 @@ function recordLink(text, stream, offset) {
 
 /** @param {TracedRecord} record @param {TracedGroup} group */
 function groupLine({ stream }, { name, shown_name, state, detail, dead }) {
-  return h("p", { "data-group": name }, badge(TONES[state] ?? state, state), " ",
-    link(shown_name ?? name, ["streams", stream, "groups", name]),
-    detail !== state && `: ${detail} `,
+  return h("p", { "data-group": name },
+    link(shown_name ?? name, ["streams", stream, "groups", name]), " ",
+    badge(TONES[state] ?? state, state),
+    `${detail.startsWith(state) ? detail.slice(state.length) : ` ${detail}`}. `,
     dead?.dlq_stream && dead.dlq_offset
       ? recordLink("Open the dead letter", dead.dlq_stream, dead.dlq_offset) : undefined);
 }
@@ -70,7 +71,7 @@ function summary({ records, searched, streams, cursor }, isSearching) {
   const found = `${format.plural(records.length, "record")} found among ${format.count(searched)}`;
   if (isSearching) return `Searching… ${found} so far.`;
   return cursor ? `${found}. The search is not complete.`
-    : `${found}, in ${format.plural(streams, "stream")}.`;
+    : `${found}, in ${format.plural(streams, "stream")} that you may read.`;
 }
 
 /** @param {URLSearchParams} query @param {AbortSignal} signal */
