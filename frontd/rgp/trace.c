@@ -137,6 +137,7 @@ static void put_hit(struct trace *self, size_t index)
             .why_unknown = group->why_unknown,
             .pending = pending_of(group, hit->offset),
             .is_paused = pending_ok_view(buf_span(&group->pending)).paused,
+            .commits = pending_ok_view(buf_span(&group->pending)).commits,
             .is_removed = hit->is_removed,
             .is_filtered_out = !key_filter_matches(group->filter, buf_span(&hit->key)),
             .letters = buf_span(&group->letters[index]),

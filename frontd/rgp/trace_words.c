@@ -190,7 +190,8 @@ static const char *put_state(struct buf *out, const struct trace_state *self)
         buf_append_text(out, "a dead letter");
         return "dead";
     case STATE(DONE):
-        buf_append_text(out, "done");
+        buf_append_text(out, self->commits ? "done, or skipped: the committed offset has passed it"
+                                           : "done");
         return "done";
     case STATE(BYPASSED):
         buf_append_text(out, "passed over by the group's start, or by a seek");

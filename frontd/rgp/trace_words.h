@@ -25,6 +25,7 @@ struct trace_state {
     const char *why_unknown; /* not NULL: the following members are not set */
     struct pending_range_view pending;
     bool is_paused;
+    bool commits; /* as in PendingOk */
     bool is_removed;
     bool is_filtered_out;
     struct span letters; /* a DeadLettersOk that may begin with this record; empty: none */

@@ -344,7 +344,8 @@ static void pending_append_offsets(struct groups *self, struct group *group,
         }
     }
     VIEW_WRITE(&self->meta, pending_ok, .by_offsets = true,
-               .paused = group != NULL && group_is_paused(group));
+               .paused = group != NULL && group_is_paused(group),
+               .commits = group != NULL && group_note_view(group_note(group)).has_floor);
 }
 
 void groups_handle_pending(const struct request *request)

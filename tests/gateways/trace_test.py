@@ -161,6 +161,7 @@ def test_records_of_kafka_and_nats_are_found(node: Node) -> None:
     wait_for(lambda: states(trace(node, "o-5", "--stream", "clicks")[0]) == {"views": "waiting"})
     reader.commit(got, asynchronous=False)
     assert states(trace(node, "o-5", "--stream", "clicks")[0]) == {"views": "done"}
+    assert "the committed offset has passed it" in node.adminctl("trace", "o-5")
     reader.close()
 
 
