@@ -17,7 +17,7 @@
 
 enum {
     /* maximum number of fields in one of our message types; a test checks all of them */
-    SCAN_TYPE_FIELDS_MAX = 96,
+    SCAN_TYPE_FIELDS_MAX = 128,
     SCRATCH_FIRST = 16,
     SCRATCH_MEMBER_SIZE = 32,
 };
