@@ -202,11 +202,11 @@ groups:
           summary: "Group {{ $labels.group }} of stream {{ $labels.stream }} does not catch up"
 
       # logd decides this, after groups.stalled_after. The partitions of a topic give one alert.
+      # There is no `for`, which would begin again whenever the cause changes.
       - alert: RailgunGroupStalled
         expr: >
           max by (stream, group, cause) (label_replace(
           railgun_group_stalled == 1, "stream", "$1", "stream", "(.*)[.]_p[0-9]+"))
-        for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} of stream {{ $labels.stream }} is stalled: {{ $labels.cause }}"

@@ -94,6 +94,7 @@ static int put_one(struct ctl *ctl, struct output *out, const Railgun__ListItem 
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     if (listed != NULL && listed->uncommitted != 0) { /* only Kafka knows it so far */
         foreign_show_item(out, listed);
+        put_stall(out, listed);
         output_text(out, "floor", span_of("nothing is committed"));
         return 0;
     }

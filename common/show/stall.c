@@ -62,27 +62,30 @@ static void append_remedy(struct buf *out, const Railgun__GroupStall *stall, con
 {
     const char *where = stall->has_partition ? HINT("--partition %u", stall->partition) : "";
     const char *connection = stall->member != NULL ? stall->member->connection : NULL;
+    bool may_close = connection != NULL && !is_cause(stall, STALL_RETRYING);
+    if (may_close) {
+        buf_printf(out, "close the member's connection: `%s`; or ",
+                   HINT("adminctl connection close %s", connection));
+    }
     if (is_cause(stall, STALL_NO_MEMBER)) {
-        buf_append_text(out, "start a consumer, or delete the group if nobody needs it");
+        buf_append_text(out, "start a consumer; or if the group no longer reads this stream or "
+                             "topic, delete the group here, which leaves its other topics alone");
     } else if (is_cause(stall, STALL_PAUSED)) {
         buf_printf(out, "resume the group: `%s`",
                    HINT("adminctl group resume %s %s", stream, group));
     } else if (is_cause(stall, STALL_MEMBER_HOLDS) && stall->member != NULL) {
-        buf_printf(out, "release the member's messages: `%s`",
+        buf_printf(out, "release its messages, which the same member may get again: `%s`",
                    HINT("adminctl group release %s %s --member %" PRIu64 " %-s", stream, group,
                         stall->member->member, where));
     } else if (is_cause(stall, STALL_NOT_READING) || is_cause(stall, STALL_NO_COMMIT)) {
         buf_append_text(out, "repair or restart that consumer");
     } else if (is_cause(stall, STALL_RETRYING)) {
-        buf_append_text(out, "repair the consumer or receiver, or give the group dead letters");
+        buf_printf(out, "repair the consumer or receiver, or give the group dead letters: `%s`",
+                   HINT("adminctl group set %s %s --dlq %s.dead", stream, group, stream));
     } else if (is_cause(stall, STALL_TARGET_MISSING)) {
         buf_append_text(out, "undelete or create that stream");
     } else if (is_cause(stall, STALL_TARGET_FULL)) {
         buf_append_text(out, "make room in the target, or raise its limit");
-    }
-    if (connection != NULL && !is_cause(stall, STALL_RETRYING)) {
-        buf_printf(out, "; or close its connection: `%s`",
-                   HINT("adminctl connection close %s", connection));
     }
 }
 

@@ -4,6 +4,7 @@
 
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/gateways/uncommitted_id.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -11,8 +12,6 @@
 #include "frontd/rgp/handle.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
-
-#define NO_GROUP UINT64_MAX /* logd answers as for a group that has never consumed */
 
 bool list_items_is_summed(const struct list_items *self, const struct listed_topic *topic,
                           struct span stream_prefix)
@@ -217,7 +216,7 @@ put_group_parts(const struct list_items *self, const struct listed_topic *topic,
         if (owners[i].size != 0 && self->list->parts) {
             put_owner(self->out, owners[i]);
         }
-        ask(self, stream, group != NULL ? group->group_id : NO_GROUP);
+        ask(self, stream, group != NULL ? group->group_id : uncommitted_id(name));
         pb_end(self->out, part);
         first = first != NULL ? first : group;
     }
@@ -233,7 +232,7 @@ void list_items_group(struct list_items *self, const struct catalog_stream *stre
     struct buf *out = self->out;
     size_t item = pb_begin(out, LIST_OK__ITEMS);
     VIEW_WRITE(out, list_item, WITH(name, stream->name), WITH(group, name));
-    put_head(self, stream, topic, group != NULL ? group->group_id : NO_GROUP);
+    put_head(self, stream, topic, group != NULL ? group->group_id : uncommitted_id(name));
     group = has_parts(self, topic) ? put_group_parts(self, topic, name) : group;
     if (group != NULL) {
         struct group_spec_view spec = group_spec_view(group->spec);

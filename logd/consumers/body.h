@@ -212,9 +212,10 @@ struct groups {
     struct inactive inactive;
     struct txns txns;
     struct news news;
-    struct queue *queue;   /* NULL: it has none with a position */
-    struct hash64 *unused; /* see unused.c; NULL: none */
-    struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
+    struct queue *queue;        /* NULL: it has none with a position */
+    struct hash64 *unused;      /* see unused.c; NULL: none */
+    struct hash64 *uncommitted; /* by ID: struct uncommitted; NULL: there was none yet */
+    struct hash64 *leases;      /* members with a lease, by its number; NULL: there was none yet */
     size_t attach_count;
     size_t sync_count;
     size_t ending_count;          /* members with an end_ticket */

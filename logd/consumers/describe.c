@@ -3,6 +3,7 @@
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
+#include "logd/consumers/uncommitted.h"
 #include "logd/group/removed.h"
 #include "logd/readers/info.h"
 #include "logd/stream/lead.h"
@@ -165,12 +166,30 @@ static struct groups_item item_of(const struct groups *self, uint64_t group_id)
     return item;
 }
 
+/* Is this Kafka group still without a group among `all`? Its last report may be outdated. */
+static bool is_uncommitted(const struct groups *self, const struct uncommitted *group,
+                           const struct known_group *all)
+{
+    while (all->id != 0 && !span_is(all->name, group->name)) {
+        all++;
+    }
+    return all->id == 0 && uncommitted_find(self, group->id) != NULL && stream_leads(self->stream);
+}
+
 void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
 {
     struct known_group *all = groups_known(self);
     for (const struct known_group *group = all; group->id != 0; group++) {
         struct groups_item item = item_of(self, group->id);
         visit(ud, group->name, &item);
+    }
+    HASH64_EACH (const struct uncommitted, group, self->uncommitted) {
+        if (is_uncommitted(self, group, all)) {
+            struct groups_item item = item_of(self, group->id);
+            item.members = group->members;
+            item.is_of_kafka = true;
+            visit(ud, span_of(group->name), &item);
+        }
     }
     mem_free(all);
 }

@@ -12,8 +12,10 @@
  * A position of format 4 or earlier has no time of use. Its retention begins when a gateway first
  * reports on the group. */
 
+#include "common/gateways/uncommitted_id.h"
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/body.h"
+#include "logd/consumers/uncommitted.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
 
@@ -78,6 +80,10 @@ void groups_carry_commit(struct groups *self, struct hosted *hosted, uint64_t wa
 
 bool groups_hear_gateway(struct groups *self, const struct log_group_control_view *told)
 {
+    if ((told->group_id & UNCOMMITTED_ID_BIT) != 0) {
+        uncommitted_hear(self, told);
+        return true;
+    }
     struct hosted *hosted = groups_find(self, told->group_id);
     bool has_members = told->kafka == RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS ||
                        stream_is_on_hold(self->stream); /* which keeps them away */

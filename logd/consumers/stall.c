@@ -1,16 +1,18 @@
 /* stall: see the header. Must never call a group stalled whose messages only wait for their due
- * time, or do not match its filter. Reads at most one small page for each question. */
+ * time, or do not match its filter. Reads at most a few pages for each question. */
 #include "logd/consumers/stall.h"
 
 #include "common/wire/stall_causes.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
+#include "logd/consumers/uncommitted.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/removal.h"
 
 enum {
-    SEARCH_RECORDS = 4096, /* that one question may compare with a filter */
+    SEARCH_PAGES = 8, /* that one question may compare with a filter */
+    SEARCH_RECORDS = 4096,
     SEARCH_BYTES = 64 << 10,
     REPEATED_FAILURES = 2, /* after so many failures, a message counts as being retried */
 };
@@ -71,36 +73,51 @@ static uint64_t kept_from(const struct groups *self, uint64_t at)
                            max_u64(at, stream_first_offset(self->stream)));
 }
 
-/* Return the first record from `at` on that the filter matches; 0: none was found so far. The next
- * call continues the search. */
-static uint64_t find_match(const struct groups *self, struct stall_watch *watch,
-                           const struct key_filter *filter, uint64_t at)
+/* Search one page from watch->searched on. With `hosted`, the summaries of keys may let it skip many
+ * records. Returns false if the records cannot be read now. */
+static bool search_page(const struct groups *self, struct hosted *hosted, struct stall_watch *watch,
+                        const struct key_filter *filter, uint64_t end)
 {
     struct stream_page page = {0};
-    uint64_t end = stream_stable_offset(self->stream);
+    uint64_t at = watch->searched;
     uint64_t unread_last = 0;
-    uint64_t found = 0;
-    watch->searched = kept_from(self, max_u64(at, watch->searched));
-    if (watch->searched >= end) {
-        return 0;
-    }
-    int error = stream_read(self->stream, watch->searched, SEARCH_RECORDS, SEARCH_BYTES, &page,
-                            &unread_last);
-    if (error != 0) {
-        watch->searched = max_u64(watch->searched, unread_last + 1);
-        return 0;
+    int error =
+        hosted != NULL
+            ? groups_read(hosted->groups, hosted, at, end - 1, SEARCH_BYTES, &page, &unread_last)
+            : stream_read(self->stream, at, SEARCH_RECORDS, SEARCH_BYTES, &page, &unread_last);
+    if (error == ERR_REMOVED || error == ERR_CORRUPT) {
+        watch->searched = unread_last + 1;
+        return true;
     }
     struct page_walk walk = page_walk_begin(&page);
-    while (found == 0 && page_walk_next(&walk) && walk.offset < end) {
-        found = key_filter_matches(filter, walk.key) ? walk.offset : 0;
-        watch->searched = walk.offset + (found == 0);
+    while (error == 0 && !watch->is_found && page_walk_next(&walk) && walk.offset < end) {
+        watch->is_found = key_filter_matches(filter, walk.key);
+        watch->searched = walk.offset + !watch->is_found;
     }
     stream_page_release(&page);
-    return found;
+    return error == 0;
+}
+
+/* Return the first record from `at` on that the filter matches; 0: none was found so far. The next
+ * call continues the search. */
+static uint64_t find_match(const struct groups *self, struct hosted *hosted,
+                           struct stall_watch *watch, const struct key_filter *filter, uint64_t at)
+{
+    uint64_t end = stream_stable_offset(self->stream);
+    for (unsigned i = 0; i < SEARCH_PAGES; i++) {
+        uint64_t next = kept_from(self, max_u64(at, watch->searched));
+        watch->is_found &= next == watch->searched;
+        watch->searched = next;
+        if (watch->is_found || next >= end || !search_page(self, hosted, watch, filter, end)) {
+            break;
+        }
+    }
+    return watch->is_found ? watch->searched : 0;
 }
 
 /* Return the first record from `at` on that a group with these settings wants; 0: there is none. */
-static uint64_t first_wanted(const struct groups *self, struct stall_watch *watch, struct span spec,
+static uint64_t first_wanted(const struct groups *self, struct hosted *hosted,
+                             struct stall_watch *watch, struct span spec,
                              const struct key_filter *filter, uint64_t at)
 {
     if (filter == NULL) {
@@ -109,7 +126,7 @@ static uint64_t first_wanted(const struct groups *self, struct stall_watch *watc
     uint64_t hash = hash_bytes(spec, 0);
     watch->searched = hash == watch->filter_hash ? watch->searched : 0;
     watch->filter_hash = hash;
-    return find_match(self, watch, filter, at);
+    return find_match(self, hosted, watch, filter, at);
 }
 
 /* How long has the record waited during the group's last `idle_ms` without progress? If its time
@@ -204,7 +221,7 @@ static uint64_t first_waiting(struct hosted *hosted, const struct group_numbers 
     if (numbers->ready != 0 || is_due) {
         return kept_from(self, numbers->floor + 1);
     }
-    return first_wanted(self, &hosted->watch, buf_span(&state->spec), state->filter,
+    return first_wanted(self, hosted, &hosted->watch, buf_span(&state->spec), state->filter,
                         numbers->cursor);
 }
 
@@ -243,6 +260,10 @@ static struct stall judge_idle(struct hosted *hosted, const struct group_numbers
         if (stall.offset == 0) {
             return (struct stall){0};
         }
+        if (numbers->ready == 0 && stall.offset < numbers->cursor) { /* it was delayed until then */
+            idle_ms = min_u64(idle_ms, stream_wait_ms(self->stream) - numbers->next_due_ms);
+            stall.for_ms = idle_ms;
+        }
         if (is_paused) {
             stall.cause = STALL_PAUSED;
         } else {
@@ -275,6 +296,9 @@ struct stall stall_of(struct hosted *hosted, uint64_t lag)
     uint64_t idle_ms = passed_ms(self, hosted->watch.progress_ms);
     uint64_t still_ms = passed_ms(self, hosted->watch.floor_ms);
     struct stall stall = {.for_ms = idle_ms};
+    if (lag == 0) { /* the removed records say nothing about how long later ones wait */
+        hosted->watch.gap_records = group_replicated(hosted->group)->gap_records;
+    }
     if (still_ms < limit_ms(self) || !is_judged(self, hosted, span_of(""))) {
         return (struct stall){0};
     }
@@ -294,8 +318,24 @@ struct stall stall_of(struct hosted *hosted, uint64_t lag)
     return if_long(self, held);
 }
 
+static struct stall judge_uncommitted(const struct groups *self, const struct uncommitted *group)
+{
+    uint64_t offset = kept_from(self, group->counts_old ? 1 : group->first_new);
+    if (offset >= stream_stable_offset(self->stream) || !is_judged(self, NULL, span_of(""))) {
+        return (struct stall){0};
+    }
+    return (struct stall){.cause = STALL_NO_COMMIT,
+                          .offset = offset,
+                          .for_ms =
+                              waited_ms(self, NULL, offset, passed_ms(self, group->since_ms))};
+}
+
 struct stall stall_of_unused(const struct groups *self, uint64_t group_id)
 {
+    const struct uncommitted *uncommitted = uncommitted_find(self, group_id);
+    if (uncommitted != NULL) {
+        return if_long(self, judge_uncommitted(self, uncommitted));
+    }
     const struct key_filter *filter;
     struct stall_watch *watch = groups_unused_watch(self, group_id, &filter);
     struct span spec = groups_known_one(self, group_id).spec;
@@ -303,7 +343,7 @@ struct stall stall_of_unused(const struct groups *self, uint64_t group_id)
     if (watch == NULL || idle_ms < limit_ms(self) || !is_judged(self, NULL, spec)) {
         return (struct stall){0};
     }
-    struct stall stall = {.offset = first_wanted(self, watch, spec, filter, 1)};
+    struct stall stall = {.offset = first_wanted(self, NULL, watch, spec, filter, 1)};
     if (stall.offset != 0) {
         stall.cause = STALL_NO_MEMBER;
         stall.for_ms = waited_ms(self, NULL, stall.offset, idle_ms);

@@ -18,6 +18,7 @@ struct stall_watch {
     uint64_t progress_ms; /* the same, or when a message was last acknowledged */
     uint64_t gap_records; /* at progress_ms */
     uint64_t searched;    /* the filter matches no new record below this offset */
+    bool is_found;        /* it matches the record at that offset */
     uint64_t filter_hash; /* of the settings for which `searched` holds */
 };
 
@@ -36,7 +37,7 @@ void stall_note_change(struct hosted *hosted);
 /* Count acknowledged messages, for the metrics and as progress. */
 void stall_note_acked(struct hosted *hosted, uint64_t count);
 
-/* Judge a group with a position, or one that has never consumed. `lag` is the group's lag. The
+/* Judge a group with a position, or one that has none yet. `lag` is the group's lag. The
  * result is valid until the group changes. */
 struct stall stall_of(struct hosted *hosted, uint64_t lag);
 struct stall stall_of_unused(const struct groups *self, uint64_t group_id);

@@ -196,4 +196,5 @@ void groups_release_unused(struct groups *self)
         mem_free(unused);
     }
     hash64_destroy(&self->unused);
+    hash64_destroy_all(&self->uncommitted);
 }

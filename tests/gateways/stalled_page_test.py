@@ -91,7 +91,7 @@ def release_the_native_member(page: Browser, node: Node) -> None:
     visit = Visit(page, node, "orders", "billing")
     page.shows("holds offset 1", within=visit.row)
     visit.click("billing", visit.row)
-    page.shows("member holds", "What to do: release", within=NOTICE)
+    page.shows("member holds", "What to do: close", within=NOTICE)
     look(page, "native")
     visit.click("Release…", NOTICE)
     visit.click("Release", "dialog")

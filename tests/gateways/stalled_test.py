@@ -2,10 +2,12 @@
 
 import os
 import shlex
+from contextlib import closing
 from typing import Any
 
 from amqp_wire import Wire
-from gateway_node import Node, main, wait_for
+from confluent_kafka import Consumer  # type: ignore[import]
+from gateway_node import PATIENCE, Node, main, wait_for
 from kafka_commands_test import person
 from kafka_share_test import start
 from pika import spec  # type: ignore[import]
@@ -123,7 +125,7 @@ def test_a_member_that_holds_a_message_is_named_and_the_remedy_works(node: Node)
         assert stall["offset"] == 1 and row(node, "held", "work")["state"] == "active"
         [connection] = ask(node, "connection", "ls", stall["connection"])
         assert connection["consumers"] == 1 and connection["client"].startswith("adminctl")
-        release = shlex.split(stall["remedy"].split("`")[1])
+        release = shlex.split(stall["remedy"].split("`")[3])
         assert ask(node, *release[1:])["released"] >= 1
 
 
@@ -179,6 +181,22 @@ def test_a_kafka_member_that_does_not_commit_is_named_with_its_partition(node: N
         assert [value for _, value in series(node, "members", "clicks", "count")] == [1, 1]
     await_stall(node, "clicks", "count", "no_member")
     assert 'event="a Kafka group has rebalanced" group="count"' in node.log()
+
+
+def test_a_kafka_group_that_has_never_committed_is_stalled_until_it_commits(node: Node) -> None:
+    node.adminctl("stream", "ensure", "fresh")
+    publish(node, "fresh")
+    settings = {"bootstrap.servers": node.address("kafka"), "group.id": "never"}
+    settings |= {"enable.auto.commit": "false", "auto.offset.reset": "earliest"}
+    with closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["fresh"])
+        assert len(consumer.consume(3, PATIENCE)) == 3
+        wait_for(lambda: http(node, "streams/fresh/groups?sums=true"))
+        assert await_stall(node, "fresh", "never", "no_commit")["consumer"] == "rdkafka"
+        assert "does not commit" in person(node, "group info fresh never")
+        assert [value for _, value in series(node, "stalled", "fresh", "never")] == [1]
+        consumer.commit(asynchronous=False)
+        assert [value for _, value in series(node, "stalled", "fresh", "never")] == [0]
 
 
 def test_a_share_groups_member_that_holds_a_record_is_named(node: Node) -> None:

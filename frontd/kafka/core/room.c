@@ -5,12 +5,15 @@
 #include "common/access/users.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/base/str.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/gateways/uncommitted_id.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
 #include "common/wire/catalog.view.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/rgp/handle.h"
 #include "frontd/stream/to_logd.h"
 
@@ -24,6 +27,7 @@ enum {
     HURRY = 16,      /* so much shorter is the pause while groups come and go */
     ALL_MS = 600000, /* between two walks that name all groups */
     ALL_PER_RETENTION = 16,
+    UNCOMMITTED_ASKS = 1024, /* in one walk */
     MEMBERS_MS = 5000, /* between two walks that name the groups which this node coordinates */
 };
 
@@ -131,6 +135,51 @@ static void visit(struct kafka_room *self, const struct catalog_stream *stream,
     self->asks++;
 }
 
+/* Tell logd of the partitions that a member has, but in which its group has committed nothing. If
+ * the group commits elsewhere, it has probably begun at the end here, so only new records count. */
+static void tell_uncommitted(struct kafka_room *self, struct span path,
+                             const struct roster_topic_view *held)
+{
+    struct frontd *frontd = self->frontd;
+    struct span namespace_ = name_path_namespace(path);
+    struct span name = name_path_name(path);
+    const struct catalog_group group = {.name = name};
+    struct group_control_view control = {
+        .group = name,
+        .has_to = catalog_find_group_set(frontd->catalog, namespace_, name)->count != 0};
+    struct span rest = kafka_topic_problem(held->name) == NULL ? held->partitions : span_of("");
+    for (uint64_t partition = 0; self->asks < UNCOMMITTED_ASKS && to_logd_has_room(frontd->logd) &&
+                                 str_to_u64(str_take(&rest, ','), &partition) == 0;) {
+        char room[NAME_SIZE_MAX];
+        const struct catalog_stream *stream =
+            catalog_find_stream(frontd->catalog, namespace_,
+                                kafka_partition_name(held->name, (int64_t) partition, room));
+        if (stream != NULL && catalog_find_group(frontd->catalog, stream, name) == NULL) {
+            LOCAL_BUF(meta);
+            VIEW_WRITE(&meta, log_group_control, .group_id = uncommitted_id(name),
+                       .kafka = RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS,
+                       .control_view = &control,
+                       .members = count_members(self, stream, &group, path));
+            to_logd_ask(frontd->logd, frontd_request_new(frontd, on_answer),
+                        RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, stream, buf_span(&meta), 0);
+            self->asks++;
+        }
+    }
+}
+
+static void visit_own_rosters(struct kafka_room *self)
+{
+    HASH_EACH (const struct roster, roster, catalog_rosters(self->frontd->catalog)->by_key) {
+        bool is_own = roster_has_members(roster) && roster->node == self->frontd->node;
+        VIEW_EACH (roster_member, member,
+                   catalog_roster_view(is_own ? buf_span(&roster->message) : span_of("")).members) {
+            VIEW_EACH (roster_topic, held, member.topics) {
+                tell_uncommitted(self, roster->key, &held);
+            }
+        }
+    }
+}
+
 static void choose_groups(struct kafka_room *self)
 {
     uint64_t now_ms = loop_now_ms(self->frontd->loop);
@@ -168,6 +217,9 @@ static bool begin_walk(struct kafka_room *self)
     const struct catalog *catalog = self->frontd->catalog;
     const struct catalog_stream *stream;
     choose_groups(self);
+    if (self->names_own) {
+        visit_own_rosters(self);
+    }
     bool is_needed = self->names_all || self->names_own || hash64_count(self->visited) != 0;
     hash64_destroy(&self->used);
     self->used = hash64_new();

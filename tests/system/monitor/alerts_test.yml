@@ -407,8 +407,6 @@ tests:
     alert_rule_test:
       - eval_time: 0m
         alertname: RailgunGroupStalled
-      - eval_time: 2m
-        alertname: RailgunGroupStalled
         exp_alerts:
           - exp_labels: {severity: warning, stream: orders, group: shop, cause: no_commit}
             exp_annotations:

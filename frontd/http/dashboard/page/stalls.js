@@ -39,6 +39,7 @@ function release(path, { member, consumer, partition }) {
   ask("Release the messages of this member?", "Release", [plan(
     `The messages that ${consumer || `member ${member}`} holds are delivered again at once, and ` +
       "do not count as failed.",
+    "The same member may get them again. To prevent that, close its connection.",
     "If the member is only slow, they may be processed twice.")], async () => {
     let stream = path[1];
     if (partition !== undefined) {
@@ -65,10 +66,10 @@ function resume(path) {
 function remedies(path, stall, mayManage) {
   const { cause, connection, target } = stall;
   return [
+    connection && cause !== "retrying" && login.isOperator() &&
+      button("Close…", () => closeConnection(connection, stall), "small"),
     mayManage && cause === "member_holds" &&
       button("Release…", () => release(path, stall), "small"),
-    connection && login.isOperator() &&
-      button("Close…", () => closeConnection(connection, stall), "small"),
     target && (cause === "target_missing" ? link("Streams", ["streams"])
       : link(`Open ${target}`, ["streams", target])),
   ];
