@@ -7,7 +7,7 @@ import subprocess
 import tarfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 from typing import Any
 
@@ -72,6 +72,13 @@ def amqp_admits(node: Node, token: str) -> bool:
     return True
 
 
+def logs_its_length(node: Node, token: str) -> bool:
+    """The audit log takes only ten refused logins in a second, so the caller repeats this."""
+    with suppress(pika.exceptions.AMQPConnectionError):
+        amqp(node, token)
+    return "its password or token is too long" in node.log()
+
+
 def socket_admits(node: Node, token: str) -> bool:
     async def greet() -> bool:
         frame = encode("Frame", {"corr": 1, "hello": {"auth": auth(token)}})
@@ -103,7 +110,7 @@ def test_every_protocol_admits_the_same_tokens(_: Node) -> None:
     with company() as (issuer, node):
         add(node, "shop", "oidc:shop@clients", "--role", "write")
         staff: dict[str, object] = {**ANN, "groups": ["staff"]}
-        many = ["staff", *(f"{number:036}" for number in range(100))]
+        many = ["staff", *(f"{number:036}" for number in range(280))]  # nearly 15 KiB
         good = issuer.token(), issuer.token(**staff), issuer.token(**ANN, groups=many)
         header, _claims, signature = good[0].split(".")
         bad = {
@@ -117,6 +124,7 @@ def test_every_protocol_admits_the_same_tokens(_: Node) -> None:
         for protocol, admits in PROTOCOLS.items():
             assert [admits(node, token) for token in good] == [True] * 3, protocol
             assert not [name for name, token in bad.items() if admits(node, token)], protocol
+        wait_for(lambda: logs_its_length(node, issuer.token(groups=many * 2)))
         kcat(node, "-P", "-t", "orders", *login(good[1]), stdin="by PLAIN\n")
         assert node.adminctl("read", "orders") == "by PLAIN\n"
         logs = "".join(log.read_text() for log in node.dir.glob("log/*.log"))
@@ -140,6 +148,8 @@ def test_adminctl_the_audit_log_and_the_connections_name_the_person(_: Node) -> 
         named = 'identity="claim:groups=staff" holder="oidc:u-17" person="ann@corp.example"'
         log = node.dir / "log/frontd.log"
         wait_for(lambda: any(named in x and '"anns"' in x for x in log.read_text().splitlines()))
+        assert amqp_monitor_test.get(node, "PUT queues/%2F/mails", f"a:{token}", {})[0] == 201
+        wait_for(lambda: any(named in x and "mails" in x for x in node.log().splitlines()))
         nats = Raw(node, auth_token=token)
         assert nats.ask() == ""
         listed = json.loads(node.adminctl("-o", "json", "connection", "ls"))

@@ -19,6 +19,8 @@
 #include "frontd/gateway/chains.h"
 #include "frontd/session/quotas.h"
 #include "frontd/stream/to_logd.h"
+#include "frontd/login/bearer.h"
+#include "frontd/session/audit.h"
 
 enum {
     STEPS_PER_TURN = 4096,
@@ -278,6 +280,10 @@ static bool take_input(struct amqp_client *self, struct span *input)
             take_command(self, command);
         }
         limit_interleaving(self);
+        if (self->input.code == AMQP_FRAME_ERROR && self->stage == AMQP_AWAITS_START_OK) {
+            audit_refusal(self->gateway.session, "login refused", NULL,
+                          "its frame is malformed, or its password or token is too long");
+        }
         if (self->input.code != AMQP_OK) {
             amqp_input_release(&self->input);
             amqp_close(self, self->input.code, self->input.cause, self->input.problem);
@@ -517,7 +523,8 @@ static void client_begin(void *state, struct session *session)
     self->amqp = state;
     self->amqp->connections++;
     self->stage_ms = amqp_now_ms(self);
-    self->input.frame_max = FIRST_FRAME_MAX;
+    self->input.frame_max =
+        (uint32_t) max_u64(FIRST_FRAME_MAX, bearer_hello_bytes_max(session->frontd->settings));
     self->channels = hash64_new();
     list_init(&self->busy);
     list_init(&self->unstored);

@@ -39,8 +39,11 @@ struct inner {
 struct same_login {
     struct proof proof; /* the first member */
     struct buf binding;
+    struct buf holder;
+    struct buf person;
     struct buf verifier;
     struct buf token_id;
+    uint64_t expires_us;
 };
 
 static int same_login_check(struct proof *proof, struct session *session, struct proved *proved)
@@ -48,6 +51,9 @@ static int same_login_check(struct proof *proof, struct session *session, struct
     const struct same_login *self = (const struct same_login *) proof;
     (void) session;
     buf_set(&proved->binding, buf_span(&self->binding));
+    buf_set(&proved->holder, buf_span(&self->holder));
+    buf_set(&proved->person, buf_span(&self->person));
+    proved->expires_us = self->expires_us;
     buf_set(&proved->verifier, buf_span(&self->verifier));
     buf_set(&proved->token_id, buf_span(&self->token_id));
     return 0;
@@ -57,6 +63,8 @@ static void same_login_destroy(struct proof *proof)
 {
     struct same_login *self = (struct same_login *) proof;
     buf_release(&self->binding);
+    buf_release(&self->holder);
+    buf_release(&self->person);
     buf_erase(&self->verifier);
     buf_release(&self->token_id);
     mem_free(self);
@@ -67,6 +75,9 @@ static struct proof *same_login_new(const struct identity *who)
     struct same_login *self = MEM_NEW(struct same_login);
     self->proof = (struct proof){.check = same_login_check, .destroy = same_login_destroy};
     buf_append_text(&self->binding, or_empty(who->binding));
+    buf_append_text(&self->holder, or_empty(who->holder));
+    buf_append_text(&self->person, or_empty(who->person));
+    self->expires_us = who->expires_us;
     buf_append(&self->verifier, buf_span(&who->verifier));
     buf_append_text(&self->token_id, who->token_id);
     return &self->proof;

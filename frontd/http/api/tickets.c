@@ -238,7 +238,7 @@ bool api_ticket_is_confined(const struct frontd *frontd, struct span token)
     const Railgun__UserToken *found = NULL;
     struct span id;
     if (token_id(token, &id) != 0) {
-        return token.size != 0; /* an issuer's token; a program on this machine needs none */
+        return token.size != 0; /* an issuer's token, whose user is not known here; or no token */
     }
     const Railgun__User *user =
         users_find_token(catalog_users(frontd->catalog), id, clock_real_us(), &found);
