@@ -212,42 +212,52 @@ static void put_keys(struct span pem, struct buf *out)
     ERR_clear_error(); /* the end of the text counts as an error */
 }
 
-/* The cluster signs its authorities' certificates anew for each answer, so compare their keys. */
-static bool has_authorities(const char *path, struct span pem)
+static const char OTHER_FILE[] = "choose another file with --ca-file";
+
+/* Accept a file that exists if it has the cluster's authorities. The cluster signs their
+ * certificates anew for each answer, so only the keys are compared. If the user has named the file,
+ * it may have another authority: that of the company's certificate. Returns 0 or an exit code. */
+static int check_existing(const char *path, bool is_named, struct span authorities)
 {
     LOCAL_BUF(file);
     LOCAL_BUF(found);
     LOCAL_BUF(wanted);
-    if (fs_read_file(AT_FDCWD, path, CA_BYTES_MAX, &file) != 0) {
-        return false;
+    LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    if (fd < 0) {
+        return ctl_fail_with(ERR_IO, strerror(errno), OTHER_FILE, "cannot read %s", path);
     }
-    put_keys(buf_span(&file), &found);
-    put_keys(pem, &wanted);
-    return span_equal(buf_span(&found), buf_span(&wanted));
+    if (fs_pread_append(NULL, fd, CA_BYTES_MAX, 0, &file) == 0) {
+        put_keys(buf_span(&file), &found);
+    }
+    if (found.size == 0) {
+        return ctl_fail_with(ERR_DIFFERS, "it exists, and has no certificate in PEM", OTHER_FILE,
+                             "cannot use %s", path);
+    }
+    put_keys(authorities, &wanted);
+    if (span_equal(buf_span(&found), buf_span(&wanted))) {
+        return 0;
+    }
+    if (!is_named) {
+        return ctl_fail_with(ERR_DIFFERS, "it exists, and has other authorities", OTHER_FILE,
+                             "cannot use %s", path);
+    }
+    ctl_note("warning: %s stays as it is, and is not the cluster's CA certificate", path);
+    return 0;
 }
 
-/* Write a new file. A file that exists is accepted if it has these authorities, or if the user has
- * named it: it may be the authority of the company's certificate. Returns 0 or an exit code. */
+/* Write a new file, or check the file that exists. Returns 0 or an exit code. */
 static int save_once(const char *path, bool is_named, struct span content)
 {
-    static const char remedy[] = "choose another file with --ca-file";
     LOCAL_FD(fd, open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644));
-    if (fd < 0 && errno != EEXIST) {
-        return ctl_fail_with(ERR_IO, strerror(errno), remedy, "cannot write %s", path);
+    if (fd < 0 && errno == EEXIST) {
+        return check_existing(path, is_named, content);
     }
     if (fd < 0) {
-        bool is_same = has_authorities(path, content);
-        if (!is_same && is_named) {
-            ctl_note("warning: %s stays as it is, and is not the cluster's CA certificate", path);
-        }
-        return is_same || is_named
-                   ? 0
-                   : ctl_fail_with(ERR_DIFFERS, "it exists, and has another content", remedy,
-                                   "cannot write %s", path);
+        return ctl_fail_with(ERR_IO, strerror(errno), OTHER_FILE, "cannot write %s", path);
     }
     if (output_write_to(fd, content) != 0) {
         (void) unlink(path); /* a rest would only be refused the next time */
-        return ctl_fail_with(ERR_IO, "the disk may be full", remedy, "cannot write %s", path);
+        return ctl_fail_with(ERR_IO, "the disk may be full", OTHER_FILE, "cannot write %s", path);
     }
     return 0;
 }

@@ -91,13 +91,19 @@ def test_no_user_is_added_if_its_settings_cannot_be_made(node: Node) -> None:
     add = "user", "add", "never", "--role", "read"
     assert attempt(node, folder, *add, "--for", "mqtt").returncode == 2
     assert attempt(node, folder, *add, "--ca-file", "a.pem").returncode == 2
-    (folder / "railgun-ca.pem").write_text("of another cluster")
+    (folder / "railgun-ca.pem").write_text("junk")
     assert "--ca-file" in attempt(node, folder, *add, "--for", "amqp").stderr
-    assert (folder / "railgun-ca.pem").read_text() == "of another cluster"
+    named = attempt(node, folder, *add, "--for", "kafka", "--ca-file", "railgun-ca.pem")
+    assert named.returncode != 0 and "has no certificate" in named.stderr
+    assert (folder / "railgun-ca.pem").read_text() == "junk"
     assert "never" not in node.adminctl("user", "ls")
     with Node("--nats-port", "0") as other:
         assert "up --kafka" in attempt(other, folder, *add, "--for", "kafka").stderr
         assert "never" not in other.adminctl("user", "ls")
+        (folder / "railgun-ca.pem").write_text(other.adminctl("cert", "ca"))
+    assert "other authorities" in attempt(node, folder, *add, "--for", "kafka").stderr
+    named = attempt(node, folder, *add, "--for", "kafka", "--ca-file", "railgun-ca.pem")
+    assert named.returncode == 0 and "stays as it is" in named.stderr
 
 
 def test_a_refused_kafka_login_does_not_tell_whether_the_name_exists(node: Node) -> None:
