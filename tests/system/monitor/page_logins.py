@@ -145,7 +145,8 @@ def test_a_person_logs_in_behind_a_proxy_path_and_out_again(_: Node) -> None:
         history = json.dumps(page.send("Page.getNavigationHistory"))
         assert not [text for text in [*paths, history] if "eyJ" in text]
         assert not [path for path in paths if "code=" in path]
-        page.send("Page.reload")
+        page.send("Page.navigate", url=f"{url}?error=stray")
+        page.wait("!location.search && text('h1') == 'Overview'")
         page.shows("ann@corp.example", within=".bar")
         policy = page.run("fetch('.').then((r) => r.headers.get('Content-Security-Policy'))")
         assert f"connect-src 'self' {corp.issuer};" in policy
@@ -206,10 +207,12 @@ def test_a_login_is_renewed_or_says_that_it_has_expired(_: Node) -> None:
         page.open(f"{corp.url}#/streams/ticks/records?follow=1")
         corp.log_in("ann")
         page.shows("live", within=".following")
-        for _renewal in range(2):
-            wait_for(lambda: "refresh_token" in corp.tell())
+        wait_for(lambda: "refresh_token" in corp.tell())
+        page.run("Object.defineProperty(document, 'hidden', {value: true, configurable: true}); 0")
+        wait_for(lambda: "refresh_token" in corp.tell())  # now only the live view makes requests
         run(corp.node.program, "pub", "ticks", "later", env=server)
         page.shows("later")  # the first token has expired by now
+        page.run("delete document.hidden")
         page.click("Log out")
         corp.tell(refreshes=False)
         corp.log_in("ann")

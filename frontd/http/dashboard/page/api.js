@@ -199,6 +199,7 @@ export async function follow(names, query, signal, { onEvent, onState }) {
       if (error instanceof Refusal) {
         why = error.message;
         // A stream ends with 401 when its token expires, even if the page has a new token.
+        if (error.status === 401) await renewIfDue(); // a hidden tab makes no other requests
         const isRenewed = error.status === 401 && login.token() !== token;
         const isFinal = error.status <= 500 && ![408, 429].includes(error.status) && !isRenewed;
         if (isFinal) return onState("stopped", why);

@@ -221,8 +221,9 @@ export async function goToIssuer(settings) {
 /**
  * If the address has the issuer's response, remove it from the address, and finish the login.
  * Throws if that login fails.
+ * @param {boolean} isLoggedIn
  */
-export async function finishLogin() {
+export async function finishLogin(isLoggedIn) {
   const response = [location.hash, location.search].filter((part) => !part.startsWith("#/"))
     .map((part) => new URLSearchParams(part.slice(1)))
     .find((part) => part.has("code") || part.has("error"));
@@ -232,6 +233,7 @@ export async function finishLogin() {
   sessionStorage.removeItem(ATTEMPT); // it serves once
   history.replaceState(null, "", HOME.pathname + (attempt?.view ?? ""));
   if (attempt === null || response.get("state") !== attempt.state) {
+    if (isLoggedIn) return; // a stray link must not log the user out
     throw new Error("This login was not started in this tab, or is finished. Log in again");
   }
   const { settings, metadata } = attempt;

@@ -298,4 +298,4 @@ async function start() {
   }
 }
 
-finishLogin().then(start, (error) => showLogin(`${textOf(error)}.`));
+finishLogin(login.token() !== null).then(start, (error) => showLogin(`${textOf(error)}.`));
