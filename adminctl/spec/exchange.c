@@ -1,5 +1,6 @@
 /* exchange: es ensure, ls, info and delete: the exchanges of ephemeral messages. */
 #include <inttypes.h>
+#include <poll.h>
 #include <string.h>
 
 #include "common/base/minmax.h"
@@ -15,6 +16,8 @@
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
+
+enum { RATES_MS = 2000 };
 
 static uint64_t given_version = UINT64_MAX; /* not given */
 static unsigned given_mode = RAILGUN__ENSURE__MODE__MODE_UPDATE;
@@ -139,34 +142,84 @@ static int put_destinations(struct ctl *ctl, struct output *out, const Railgun__
     return result;
 }
 
-static int exchange_info(struct ctl *ctl)
+static int ask_about_exchange(struct ctl *ctl, Railgun__DescribeOk **ret_answer)
 {
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-
     const char *name = or_empty(ctl->arguments[0]);
     Railgun__Describe request = {MESSAGE(describe), .name = borrowed(name),
                                  WITH(kind, RAILGUN__KIND__KIND_EXCHANGE), WITH(implied, true)};
-    int result = ASK(ctl, &request, ctl->what, &answer);
+    int result = ASK(ctl, &request, ctl->what, ret_answer);
+    if (result == 0 && (*ret_answer)->exchange == NULL) {
+        return ctl_fail(ctl, RG_ERR_PROTOCOL, "the answer is incomplete", "cannot %s", ctl->what);
+    }
+    return result;
+}
+
+/* Add how fast the counters have risen. Sums over different frontds cannot be compared. */
+static void put_rates(struct output *out, const Railgun__ExchangeInfo *before,
+                      const Railgun__ExchangeInfo *after, uint64_t ms)
+{
+    static const char *const counters[] = {"published", "delivered",      "unmatched",
+                                           "dropped",   "amqp_published", "amqp_unroutable"};
+    output_object(out, "per_second");
+    for (size_t i = 0; i < OPTIONS_COUNT(counters); i++) {
+        uint64_t old = field_number(&before->base, span_of(counters[i]));
+        uint64_t now = field_number(&after->base, span_of(counters[i]));
+        if (before->frontds == after->frontds && now >= old) {
+            output_real(out, counters[i], (double) (now - old) * 1000 / (double) ms, 1);
+        } else {
+            output_unknown(out, counters[i]);
+        }
+    }
+    output_end(out);
+}
+
+/* The counters of topics do not include AMQP's messages, so their zeros would mislead. */
+static const char AMQP_FORM[] =
+    "name description:? type flags arguments:? policy:? amqp_published:n amqp_unroutable:n "
+    "last_unroutable:t? last_unroutable_key:? subscriptions:n? live_topics:n? published:n? "
+    "delivered:n? unmatched:n? dropped:n? refused:n? queued:n? requests:n? groups:? bindings "
+    "destinations per_second";
+static const char NATIVE_FORM[] =
+    "name:? description:? subscriptions:n live_topics:n published:n delivered:n unmatched:n "
+    "dropped:n refused:n? queued:n? requests:n? amqp_published:n? amqp_unroutable:n? "
+    "last_unroutable:t? last_unroutable_key:? groups:? bindings per_second";
+
+static bool given_rates;
+static const struct option_spec exchange_info_specs[] = {
+    {"rates", 0, OPTION_FLAG, &given_rates, NULL, "wait two seconds, and add messages per second"}};
+
+static int exchange_info(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, before);
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    int result = given_rates ? ask_about_exchange(ctl, &before) : 0;
+    uint64_t began_ms = ctl_now_ms();
+    if (result == 0) {
+        (void) poll(NULL, 0, given_rates ? RATES_MS : 0); /* the time is measured */
+        result = ask_about_exchange(ctl, &answer);
+    }
     if (result != 0) {
         return result;
     }
-    if (answer->exchange == NULL) {
-        return ctl_fail(ctl, RG_ERR_PROTOCOL, "the answer is incomplete", "cannot %s", ctl->what);
-    }
+    uint64_t passed_ms = max_u64(ctl_now_ms() - began_ms, 1);
     struct output *out = report_object(ctl);
-    if (exchange_show(out, answer->exchange, listing_is_short(ctl))) {
+    bool is_of_amqp = exchange_show(out, answer->exchange, listing_is_short(ctl));
+    if (is_of_amqp) {
         result = put_destinations(ctl, out, answer->exchange);
+    }
+    if (given_rates) {
+        put_rates(out, before->exchange, answer->exchange, passed_ms);
     }
     if (result != 0) {
         output_discard(&out);
         return result;
     }
-    listing_set_form(ctl,
-                     "name:? description:? type flags arguments:? policy:? "
-                     "subscriptions:n live_topics:n published:n delivered:n "
-                     "unmatched:n dropped:n refused:n? queued:n? requests:n? amqp_published:n? "
-                     "amqp_unroutable:n? last_unroutable:t? last_unroutable_key:? groups:? "
-                     "bindings destinations");
+    uint32_t silent = answer->exchange->silent_nodes;
+    if (silent != 0) {
+        ctl_note("warning: the counts of %" PRIu32 " %s are missing, so the sums may be too low",
+                 silent, silent == 1 ? "node" : "nodes");
+    }
+    listing_set_form(ctl, is_of_amqp ? AMQP_FORM : NATIVE_FORM);
     return report_end(&out);
 }
 
@@ -184,10 +237,13 @@ const struct command exchange_commands[] = {
      OPTIONS(exchange_ls_specs),
      .more_options = listing_namespaces_option,
      .run = exchange_ls},
-    {.usage = "adminctl es info [NAME]",
+    {.usage = "adminctl es info [NAME] [--rates]",
      .summary = "show subscriptions and counters of an exchange",
-     .help = "Show subscriptions, groups and counters of an exchange, summed over all frontds. "
-             "Without a NAME: those of the default exchange.",
+     .help =
+         "Show subscriptions, groups and counters of an exchange, summed over all frontds. "
+         "Without a NAME: those of the default exchange.\nMessages of AMQP's clients count only "
+         "in amqp_published and amqp_unroutable. A frontd loses its counts when it restarts.",
+     OPTIONS(exchange_info_specs),
      .what = "describe exchange '$1'",
      .more_options = listing_all_option,
      .run = exchange_info},

@@ -41,8 +41,11 @@ bool exchange_show(struct output *out, const Railgun__ExchangeInfo *info, bool i
     output_text(out, "description",
                 span_or_empty(info->spec != NULL ? info->spec->description : NULL));
     output_text(out, "created", span_of(info->created_us != 0 ? TIME_TEXT(info->created_us) : ""));
-    put_counters(out, info);
+    if (info->silent_nodes != 0) {
+        output_number(out, "silent_nodes", info->silent_nodes);
+    }
     amqp_show_traffic(out, info);
+    put_counters(out, info);
     output_list(out, "groups");
     for (size_t i = 0; i < info->n_groups; i++) {
         output_object(out, NULL);

@@ -3,7 +3,11 @@
  * not answer in time is left out of the sums, and of the number of frontds. */
 #include "frontd/rgp/describe_exchange.h"
 
+#include <string.h>
+
 #include "common/base/err.h"
+#include "common/base/hash.h"
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/gateways/amqp_exchange.h"
 #include "common/gateways/amqp_names.h"
@@ -15,6 +19,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/topics/routes/exchange.h"
 #include "frontd/rgp/gathering.h"
 #include "frontd/topics/neighbours/neighbours.h"
@@ -135,6 +140,33 @@ static void sum_add(struct buf *total, struct span info)
     buf_set(total, exchange_info_view_write(&bytes, &sum));
 }
 
+/* One for each asked frontd, in `meta` of the client's request. */
+struct outcome {
+    uint32_t node; /* 0: this one */
+    bool has_answered;
+};
+
+/* Count the nodes of which no frontd has answered, or not each one that was asked. */
+static uint32_t count_silent_nodes(const struct request *asker)
+{
+    struct hash64 *asked = hash64_new();
+    struct hash64 *failed = hash64_new();
+    (void) hash64_put(asked, 0, asked); /* these are only sets */
+    for (size_t at = 0; at < asker->meta.size; at += sizeof(struct outcome)) {
+        struct outcome one;
+        memcpy(&one, asker->meta.data + at, sizeof(one));
+        (void) hash64_put(asked, one.node, asked);
+        if (!one.has_answered) {
+            (void) hash64_put(failed, one.node, failed);
+        }
+    }
+    size_t complete = hash64_count(asked) - hash64_count(failed);
+    size_t all = max_u64(asker->frontd->peers->node_count, hash64_count(asked));
+    hash64_destroy(&asked);
+    hash64_destroy(&failed);
+    return (uint32_t) (all - complete);
+}
+
 /* Answer the client. Its request has kept the parts of the catalogue and of the routerd. */
 static void exchange_answer(struct request *asker, struct span parts)
 {
@@ -146,7 +178,8 @@ static void exchange_answer(struct request *asker, struct span parts)
     bool reads_all =
         client != NULL && client->who.rules == NULL && (client->who.verbs & ACCESS_SUB) != 0;
     pb_append_without(&body, parts, reads_all ? 0 : EXCHANGE_INFO__LAST_UNROUTABLE_KEY);
-    VIEW_WRITE(&body, exchange_info, WITH(routerds, routers_ready_count(asker->frontd->routers)));
+    VIEW_WRITE(&body, exchange_info, WITH(routerds, routers_ready_count(asker->frontd->routers)),
+               .silent_nodes = count_silent_nodes(asker));
     pb_end(&body, info);
     session_answer(asker, RAILGUN__FRAME__BODY_DESCRIBE_OK, buf_span(&body));
 }
@@ -156,9 +189,14 @@ static void exchange_answer(struct request *asker, struct span parts)
 static void frontd_done(struct request *part, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
+    /* A frontd that does not know the exchange has counted nothing for it. */
+    const struct outcome own = {(uint32_t) part->number,
+                                outcome == BUS_OK &&
+                                    (reply->status == 0 || reply->status == ERR_NOT_FOUND)};
     if (outcome == BUS_OK && reply->status == 0) {
         sum_add(&part->gathering->parts, reply->meta);
     }
+    buf_append(&part->gathering->asker->meta, span_make(&own, sizeof(own)));
     gathering_part_over(part->gathering);
 }
 
@@ -181,9 +219,10 @@ static void ask_all(struct gathering *gathering, struct span meta)
     unsigned cursor = 0;
     int instance = 0;
     while ((instance = neighbours_next(frontd->neighbours, &cursor)) >= 0) {
-        neighbours_ask(frontd->neighbours, (unsigned) instance,
-                       gathering_part(gathering, frontd_done), RAILGUN__BUS_TYPE__BUS_ES_INFO, meta,
-                       NULL, INFO_TIMEOUT_MS);
+        struct request *part = gathering_part(gathering, frontd_done);
+        part->number = name_node(numbers_name(&frontd->frontds, (unsigned) instance));
+        neighbours_ask(frontd->neighbours, (unsigned) instance, part,
+                       RAILGUN__BUS_TYPE__BUS_ES_INFO, meta, NULL, INFO_TIMEOUT_MS);
     }
     routers_ask(frontd->routers, gathering_part(gathering, routerd_done),
                 RAILGUN__BUS_TYPE__BUS_ROUTE_INFO, meta, INFO_TIMEOUT_MS);

@@ -89,6 +89,7 @@ def test_queues_and_exchanges_are_shown_and_named_as_their_clients_do(node: Node
         channel.exchange_bind("audit", "Shop:Orders", "#")
         info = at_terminal(node, "es", "info", "Shop:Orders")
         assert "Shop:Orders type topic" in info, info
+        assert "amqp_published 3 amqp_unroutable 0" in info and "unmatched" not in info, info
         assert "mail@ä queue order.* audit exchange #" in info, info
         channel.exchange_delete("audit")
         info = at_terminal(node, "stream", "info", "mail@ä")

@@ -5,6 +5,7 @@ import os
 import shutil
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from typing import Any
 from urllib.request import Request, urlopen
@@ -43,8 +44,8 @@ def browser(node: Node, view: str) -> Iterator[Browser]:
         assert page.errors == [], page.errors
 
 
-def exchange_info(node: Node, name: str) -> Any:
-    return json.loads(node.adminctl("es", "info", name, "-o", "json"))
+def exchange_info(node: Node, name: str, *options: str) -> Any:
+    return json.loads(node.adminctl("es", "info", name, "-o", "json", *options))
 
 
 def test_a_running_kafka_group_is_paused_before_a_seek(node: Node) -> None:
@@ -153,6 +154,11 @@ def test_an_exchange_has_a_page_with_the_facts_of_es_info(node: Node) -> None:
               parseFloat(text(`[data-label="${label}"] strong`)) > 0)""")
 
         wait_for(has_a_rate)
+        with ThreadPoolExecutor() as pool:
+            measured = pool.submit(exchange_info, node, "Shop:Orders", "--rates")
+            wait_for(lambda: (has_a_rate(), measured.done())[1])
+        rates = measured.result()["per_second"]
+        assert rates["amqp_published"] == rates["amqp_unroutable"] > rates["published"] == 0, rates
         page.click("audit")
         page.shows("Nothing is bound", "fanout", "audit.#")
         page.click("Shop:Orders")

@@ -14,7 +14,8 @@
 
 enum { STATUS_OK = 200, REMARKS_BYTES_MAX = 1 << 20 };
 
-enum stage { STREAMS, DELETED, PUSHES, GROUPS, DONE };
+/* The stream that stands for a mirror is listed only for its prefix. */
+enum stage { MIRROR, STREAMS, DELETED, PUSHES, GROUPS, DONE };
 
 struct survey {
     struct span mirror;
@@ -92,7 +93,7 @@ static bool take_stream(struct survey *self, Railgun__ListItem item)
 /* Take an item of the present list. Returns whether it must be described. */
 static bool take_item(struct survey *self, const Railgun__ListItem *item)
 {
-    if (self->stage == STREAMS) {
+    if (self->stage <= STREAMS) {
         return take_stream(self, *item);
     }
     if (!set_has(self->copies, span_or_empty(item->name))) {
@@ -121,7 +122,8 @@ static void ask_for_page(struct web_call *call, const Railgun__ListItem *last)
                        WITH(kind, self->stage >= PUSHES ? RAILGUN__KIND__KIND_GROUP
                                                         : RAILGUN__KIND__KIND_STREAM),
                        .after = buf_span(&after), .deleted = self->stage == DELETED,
-                       .counts = self->stage == STREAMS || self->stage == GROUPS,
+                       .prefix = span_of(self->stage == MIRROR ? MIRROR_PREFIX : ""),
+                       .counts = self->stage <= STREAMS || self->stage == GROUPS,
                        .pushes = self->stage == PUSHES));
 }
 
@@ -172,7 +174,7 @@ static void take_description(struct web_call *call, const Railgun__DescribeOk *o
 {
     struct survey *self = call->ud;
     const Railgun__ListItem *item = self->page->items[self->at++];
-    if (self->stage == STREAMS) {
+    if (self->stage <= STREAMS) {
         add_reported(self, item, ok != NULL ? ok->stream : NULL);
     } else if (ok != NULL && ok->group != NULL && ok->group->push_secrets == 0) {
         remarks_add_secretless(&self->all, buf_text(&self->namespace_), item);

@@ -132,6 +132,16 @@ def request_and_reply() -> dict[str, Response]:
     return found
 
 
+def add_mirror() -> None:
+    """The namespace `west` gets a mirror, which is stored although no pushd starts a copier."""
+    port = Path(os.environ["NODE"], "run/frontd-0.port").read_text("ascii").strip()
+    secret = Path(os.environ["NODE"], "mirror.token")
+    secret.touch(0o600)
+    secret.write_text(bearer("copier", "--role", "read")["Authorization"].split()[1])
+    ctl("-N", "west", "mirror", "ensure", "m", "--from", f"railgun://127.0.0.1:{port}",
+        "--secret-file", str(secret), "--streams", "orders", "--timeout", "1ms", check=False)
+
+
 def succeed(method: str, path: str) -> Response:
     """Operations that need more than names that exist have their case here."""
     url = path.format_map(NAMES | {"address": "", "id": ""})
@@ -151,9 +161,8 @@ def succeed(method: str, path: str) -> Response:
         ctl("stream", "delete", "former", "--yes", "former")
         url += "?prefix=former"
     if path == "/v1/mirrors/{mirror}/remarks":
-        port = Path(os.environ["NODE"], "run/frontd-0.port").read_text("ascii").strip()
-        ctl("mirror", "ensure", "m", "--from", f"railgun://127.0.0.1:{port}", "--streams", "none",
-            check=False)  # the node refuses to copy itself, but the mirror exists
+        add_mirror()
+        url += "?namespace=west"
     if path == "/v1/users":
         return call(method, url, bearer("chief", "--role", "root"))
     if path == "/v1/socket":

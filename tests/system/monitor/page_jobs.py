@@ -154,7 +154,8 @@ def an_earlier_topic_is_never_undeleted_in_part(page: Browser, cluster: Cluster)
 
 
 def a_mirror_has_the_remarks_of_mirror_info(page: Browser, cluster: Cluster) -> None:
-    """The second site is another namespace. It has deleted a stream of the copy's name."""
+    """The second site is another namespace. It has deleted a stream of one copy's name, and still
+    has a stream of the name that another copy would need."""
     def remarks() -> list[Any]:
         return list(ask(cluster, "-N", "north", "mirror", "info", "south")["remarks"])
 
@@ -164,18 +165,22 @@ def a_mirror_has_the_remarks_of_mirror_info(page: Browser, cluster: Cluster) -> 
     cluster.ctl("-N", "north", "stream", "ensure", "hooked")
     cluster.ctl("-N", "north", "stream", "delete", "hooked", "--yes", "hooked")
     cluster.ctl("stream", "ensure", "hooked")
+    cluster.ctl("-N", "north", "stream", "ensure", "taken")
     with other_site() as url:
         cluster.ctl("push", "ensure", "hooked", "hook", "--url", url)
-        cluster.ctl("-N", "north", "mirror", "ensure", "south", "--streams", "hooked",
+        cluster.ctl("-N", "north", "mirror", "ensure", "south", "--streams", "hooked,taken",
                     "--from", cluster.url.replace("http", "railgun"), "--secret-file", str(secret))
-        assert until(lambda: {one["kind"] for one in remarks()} == {"changed", "left_behind"})
+        cluster.ctl("stream", "ensure", "taken")
+        kinds = {"changed", "left_behind", "missing"}
+        assert until(lambda: {one["kind"] for one in remarks()} == kinds)
         page.open(f"{cluster.url}/#/mirrors/south?namespace=north")
         page.shows("left behind", "push 'hook' has no secret", within=REMARKS)
         column_shows(page, REMARKS, "Remark", [one["remark"] for one in remarks()])
         fits(page)
         cluster.ctl("-N", "north", "mirror", "delete", "south", "--yes", "south")
         for site in "default", "north":
-            cluster.ctl("-N", site, "stream", "delete", "hooked", "--now", "--yes", "hooked")
+            for name in "hooked", "taken":
+                cluster.ctl("-N", site, "stream", "delete", name, "--now", "--yes", name)
 
 
 def watching_topics_does_not_delay_a_request(page: Browser, cluster: Cluster) -> None:
@@ -187,6 +192,22 @@ def watching_topics_does_not_delay_a_request(page: Browser, cluster: Cluster) ->
         request = subprocess.run(command, capture_output=True, text=True, check=False)
         assert "NO_RESPONDERS" in request.stderr, request
         page.shows(f"nobody.{index}")
+
+
+def an_exchange_says_when_a_nodes_counts_are_missing(page: Browser, cluster: Cluster) -> None:
+    def silent_nodes() -> int:
+        return int(ask(cluster, "es", "info").get("silent_nodes", 0))
+
+    page.open(f"{cluster.url}/#/exchanges/(default)")
+    page.shows("Topics that are not stored")
+    assert until(lambda: silent_nodes() == 0)
+    with cluster.hung(2, "frontd-0"):
+        page.shows("The counts of 1 node are missing")
+        command = cluster.command(1, "es", "info")
+        said = subprocess.run(command, capture_output=True, text=True, check=True)
+        assert "the counts of 1 node are missing" in said.stderr, said
+        assert silent_nodes() == 1
+    page.wait("!text().includes('are missing')")
 
 
 def a_node_is_drained_and_undrained(page: Browser, cluster: Cluster) -> None:
@@ -240,5 +261,6 @@ CHECKS = [
     an_earlier_topic_is_never_undeleted_in_part,
     a_mirror_has_the_remarks_of_mirror_info,
     watching_topics_does_not_delay_a_request,
+    an_exchange_says_when_a_nodes_counts_are_missing,
     a_node_is_drained_and_undrained,
 ]

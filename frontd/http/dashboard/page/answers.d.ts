@@ -141,7 +141,7 @@ interface StreamEvent {
 }
 interface Exchange {
   subscriptions?: number; published: number; delivered: number; dropped: number;
-  unmatched: number; queued: number; frontds: number;
+  unmatched: number; queued: number; frontds: number; silent_nodes?: number;
   groups: { name: string; members: number }[];
 }
 

@@ -46,8 +46,9 @@ export function drain({ node }) {
   ask(`Drain node ${node}?`, "Drain", [effects, progress, offer], async (closed) => {
     const { needed_by = [], needed_by_count = 0 } =
       await drainWhenReady(node, force.checked, progress, closed).catch((error) => {
-        offer.hidden &&= !(error instanceof Refusal && error.detail.includes(PHRASE_MAJORITY));
-        throw error;
+        if (!(error instanceof Refusal && error.detail.includes(PHRASE_MAJORITY))) throw error;
+        offer.hidden = false;
+        throw new Error(`Refused: ${error.detail}. First start or undrain the other node`);
       });
     if (needed_by_count > 0) {
       await tell(`Node ${node} is still needed`, note(`While it is stopped, too few replicas of ` +

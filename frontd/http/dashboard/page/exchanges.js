@@ -9,7 +9,7 @@ import { live } from "./poll.js";
 import { bindingTable, DEFAULT_EXCHANGE, declared, exchangeLink } from "./queues.js";
 import { Rates } from "./rates.js";
 import { Table } from "./table.js";
-import { topicNumbers } from "./topics.js";
+import { missingCounts, topicNumbers } from "./topics.js";
 
 const IMPLIED = ["amq.direct", "amq.fanout", "amq.topic", "amq.headers"];
 
@@ -22,7 +22,7 @@ export function exchanges({ query, signal }) {
   /** @type {Table<ExchangeItem>} */
   const table = new Table("No exchange has such a name.", [
     { title: "Exchange", value: nameOf, cell: (row) => exchangeLink(row.name, nameOf(row)) },
-    { title: "Type", value: (row) => row.amqp?.type ?? "topics" },
+    { title: "Type", value: (row) => row.amqp?.type ?? "native" },
     { title: "Flags", cell: (row) => row.amqp?.flags },
     { title: "Arguments", cell: (row) => row.amqp?.arguments },
     { title: "Description", cell: (row) => row.description },
@@ -99,7 +99,7 @@ export function exchange({ names, signal }) {
   const name = names[1] === DEFAULT_EXCHANGE ? "" : names[1];
   const [head, about] = [h("div"), h("div")];
   const [bindings, topics] = [h("div"), h("div", { class: "content" })];
-  const numbers = amqpNumbers();
+  const [numbers, warning] = [amqpNumbers(), h("p", { class: "notice" })];
   const sources = bindingTable();
   const sourceCard = card("Gets messages from", sources.element);
   const detailCard = card("Details", about);
@@ -114,11 +114,13 @@ export function exchange({ names, signal }) {
     showHead(amqp?.name ?? names[1], amqp?.type);
     numbers.element.hidden = !amqp?.type && !info.amqp_published;
     numbers.show(info);
+    patch(warning, missingCounts(info));
     if (amqp?.type && !bindings.firstChild) bindings.append(destinationCard(name, signal));
     if ((!amqp?.type || info.published || info.subscriptions) && !topics.firstChild) {
       topics.append(h("div", { class: "heading" },
         h("h2", { class: "title" }, "Topics that are not stored"),
-        link("Watch or publish", ["topics"], { exchange: name })), topicNumbers(name, signal));
+        link("Watch or publish", ["topics"], { exchange: name })),
+      topicNumbers(name, signal, false));
     }
     bindings.hidden = !bindings.firstChild;
     topics.hidden = !topics.firstChild;
@@ -126,6 +128,6 @@ export function exchange({ names, signal }) {
     sources.show(amqp?.bindings ?? []);
     detailCard.hidden = !description && !amqp?.type;
     patch(about, facts(declared(amqp, { Description: description })));
-  }, numbers.element, bindings, sourceCard, topics, detailCard,
+  }, warning, numbers.element, bindings, sourceCard, topics, detailCard,
   name === "" && note("From AMQP's clients, each queue gets what has its name as routing key."))];
 }

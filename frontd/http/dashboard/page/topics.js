@@ -48,8 +48,14 @@ function meter() {
   };
 }
 
-/** @param {string} exchange @param {AbortSignal} signal */
-export function topicNumbers(exchange, signal) {
+/** @param {Exchange} info */
+export function missingCounts({ silent_nodes = 0 }) {
+  return silent_nodes > 0 &&
+    `The counts of ${format.plural(silent_nodes, "node")} are missing, so the sums may be too low.`;
+}
+
+/** @param {string} exchange @param {AbortSignal} signal @param {boolean} warns of missing counts */
+export function topicNumbers(exchange, signal, warns = true) {
   /** @type {import("./chart.js").Sample[]} */
   const history = [];
   const present = meter();
@@ -60,7 +66,7 @@ export function topicNumbers(exchange, signal) {
     { title: "Group", value: (row) => row.name },
     { title: "Members", value: (row) => row.members, format: format.count },
   ], { size: 5 });
-  const tiles = h("div", { class: "tiles" });
+  const [tiles, warning] = [h("div", { class: "tiles" }), h("p", { class: "notice" })];
   return live(signal, async () => {
     /** @type {Exchange} */
     const info = await get(["topics"], { exchange }, signal).catch((error) => {
@@ -74,12 +80,13 @@ export function topicNumbers(exchange, signal) {
     }
     chart.draw();
     groups.show(info.groups);
+    patch(warning, warns && missingCounts(info));
     patch(tiles, tile("Published", format.rate(published), "/s"),
       tile("Delivered", format.rate(delivered), "/s"),
       tile("Without subscriber", format.rate(unmatched), "/s"),
       tile("Queued", format.count(info.queued)),
       tile("Subscriptions", format.count(info.subscriptions)));
-  }, tiles, columns(chart.element, card("Groups of subscribers", groups.element)));
+  }, warning, tiles, columns(chart.element, card("Groups of subscribers", groups.element)));
 }
 
 /**
