@@ -9,7 +9,6 @@
 #include "common/base/name.h"
 #include "common/base/topic.h"
 #include "common/gateways/jet_version.h"
-#include "common/gateways/nats_header.h"
 
 #define TTL_MS_MAX (UINT64_C(100) * 365 * 24 * 3600 * 1000)
 
@@ -250,7 +249,7 @@ void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, 
             jet_wish_refuse(self, JET_BAD_REQUEST, "a header's name is not UTF-8");
         } else if (name.size != 0) {
             wish_read(self, traits, stream, name, value);
-            nats_header_append(headers, (struct nats_header){name, value, true});
+            batch_header_append(headers, name, value);
         }
     }
     self->extras.is_null &= traits->is_table && payload.size == 0;

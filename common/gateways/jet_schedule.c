@@ -6,7 +6,6 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/base/topic.h"
-#include "common/gateways/nats_header.h"
 #include "common/schedule/cron.h"
 #include "common/schedule/date.h"
 #include "common/schedule/zone.h"
@@ -173,17 +172,17 @@ static void next_append(struct buf *out, struct span fields)
 bool jet_run_headers(const struct batch_record *record, struct buf *out)
 {
     struct span scheduler = header_of(record->raw, "railgun-timer");
-    struct nats_header header;
+    struct span name;
+    struct span value;
     LOCAL_BUF(next);
     if (record->has_timer || scheduler.size == 0) {
         return false;
     }
-    for (struct span rest = record->raw; nats_header_next(&rest, &header);) {
-        struct span name = header.name;
+    for (struct span rest = record->raw; batch_header_next(&rest, &name, &value) == 1;) {
         if (!span_begins_with(name, span_of(JET_SCHEDULE)) &&
             !span_begins_with(name, span_of(JET_EXPECTED)) &&
             !text_is_among(name, "Nats-Msg-Id Nats-TTL Nats-Rollup railgun-timer railgun-due")) {
-            nats_header_append(out, header);
+            batch_header_append(out, name, value);
         }
     }
     next_append(&next, record->raw);

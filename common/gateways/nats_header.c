@@ -1,6 +1,7 @@
 /* nats_header: see the header. Owns nothing. Must never let a name or a value end its line. */
 #include "common/gateways/nats_header.h"
 
+#include "common/base/minmax.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -92,13 +93,29 @@ void nats_header_write(struct buf *block, struct nats_header header)
     buf_append_text(block, "\r\n");
 }
 
-struct span nats_headers_in_ascii(struct span block, struct buf *room)
+static bool is_readable(enum nats_charset charset, struct span text)
 {
-    for (size_t i = 0; i < block.size; i++) {
-        if (is_beyond_ascii(block.data[i])) {
-            encode(room, block, is_beyond_ascii);
-            return buf_span(room);
+    for (size_t i = 0; charset != NATS_ANY_BYTES && i < text.size; i++) {
+        if (is_beyond_ascii(text.data[i])) {
+            return charset == NATS_ONLY_UTF8 && pb_is_text(text);
         }
     }
-    return block;
+    return true;
+}
+
+struct span nats_headers_in(enum nats_charset charset, struct span block, struct buf *room)
+{
+    if (is_readable(charset, block)) {
+        return block;
+    }
+    while (block.size != 0) {
+        struct span line = span_make(block.data, min_u64(span_find(block, '\n') + 1, block.size));
+        if (is_readable(charset, line)) {
+            buf_append(room, line);
+        } else {
+            encode(room, line, is_beyond_ascii);
+        }
+        block = span_after(block, line.size);
+    }
+    return buf_span(room);
 }

@@ -219,19 +219,37 @@ def test_binary_header_values_are_escaped_unless_nats_has_written_them(node: Nod
     assert re.search(r"\namqp: %01[!-~]*%80[!-~]*7%20%25[!-~]*\r", headers), headers
 
 
-def test_the_java_client_gets_only_ascii_in_headers(node: Node) -> None:
-    peer = with_stream(node, "ascii")
-    java, other = Raw(node, lang="java"), Raw(node, lang="go")
-    node.adminctl("pub", "ascii", "x", "-k", "ascii.a", "-H", "City=Köln", "-H", "Bin=\x01")
-    for client, city in (java, "K%C3%B6ln"), (other, "Köln"):
+def test_a_record_that_may_come_from_nats_keeps_its_binary_values(node: Node) -> None:
+    peer = with_stream(node, "plain")
+    for key in "plain.a", "no subject":  # a NATS client's record looks like the first one
+        node.adminctl("pub", "plain", "x", "-k", key, "-H", "Bin=\x01%")
+    for number, value in (1, "\x01%"), (2, "%01%25"):
+        stored = peer.request("$JS.API.DIRECT.GET.plain", json.dumps({"seq": number}))
+        assert f"Bin: {value}\r\n" in stored.headers
+
+
+def test_each_client_gets_only_bytes_that_it_can_read_in_headers(node: Node) -> None:
+    with_stream(node, "ascii")
+    text, binary = "Köln".encode(), b"\x01\xff"
+    node.adminctl("pub", "ascii", "x", "-k", "ascii.a", "-HCity=Köln", "-HBin=\x01\udcff")
+    sent = b"NATS/1.0\r\nCity: %b\r\nBin: %b\r\n\r\n"
+    for language, version, values in [
+        ("java", "2.25.2", (b"K%C3%B6ln", b"\x01%FF")),
+        ("python3", "2.9.1", (b"K%C3%B6ln", b"\x01%FF")),
+        ("python3", "2.14.0", (b"K%C3%B6ln", b"\x01%FF")),
+        ("python3", "2.15.0", (text, binary)),
+        ("python3", "3.0.0", (text, binary)),
+        ("rust", "0.42.0", (text, b"\x01%FF")),
+        ("go", "1.9.0", (text, binary)),
+    ]:
+        client, block = Raw(node, lang=language, version=version), sent % values
         stored = client.request("$JS.API.STREAM.MSG.GET.ascii", {"seq": 1})["message"]["hdrs"]
-        assert b64decode(stored).decode() == f"NATS/1.0\r\nCity: {city}\r\nBin: %01\r\n\r\n"
+        assert b64decode(stored) == block, (language, version)
+        own = sent % (text, binary)
         client.ask("SUB live 1\r\n")
-    peer.send("HPUB live 33 33\r\nNATS/1.0\r\nCity: Köln\r\nBin: \x01\r\n\r\n")
-    for client, city in (java, "K%C3%B6ln"), (other, "Köln"):
-        block = f"NATS/1.0\r\nCity: {city}\r\nBin: \x01\r\n\r\n"
-        size = len(block.encode())
-        assert "".join(client.line() for _ in range(5)) == f"HMSG live 1 {size} {size}\r\n{block}"
+        client.socket.sendall(b"HPUB live %d %d\r\n%b\r\n" % (len(own), len(own), own))
+        assert client.file.readline() == b"HMSG live 1 %d %d\r\n" % (len(block), len(block))
+        assert client.file.read(len(block)) == block, (language, version)
 
 
 def test_long_subjects_reach_exactly_their_subscribers_within_the_rules(node: Node) -> None:

@@ -125,6 +125,16 @@ def test_headers_keep_their_order_and_are_left_out_for_old_clients(node: Node) -
     assert [client.line() for _ in range(3)][2] == "k: a%0D%0Ab\r\n"
 
 
+def test_only_a_word_of_three_digits_becomes_a_status(node: Node) -> None:
+    client = Raw(node)
+    client.ask("SUB status 1\r\n")
+    for value, is_status in ("123", True), ("123 a", True), ("123abc", False), ("1234", False):
+        node.adminctl("es", "pub", "status", "x", "--header", f"NATS/1.0={value}")
+        assert client.line().startswith("HMSG")
+        start = "NATS/1.0" if is_status else "NATS/1.0\r\nNATS/1.0:"
+        assert client.ask() == f"{start} {value}\r\n\r\nx\r\n"
+
+
 def test_a_negative_maximum_ends_a_subscription_at_once(node: Node) -> None:
     text = "SUB u 1\r\nSUB u 2\r\nUNSUB 1 -1\r\nPUB u 0\r\n\r\n"
     assert Raw(node).ask(text) == "MSG u 2 0\r\n\r\n"

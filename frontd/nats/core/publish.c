@@ -216,16 +216,16 @@ static void host_miss(struct gateway_client *client)
     ((struct nats_client *) client)->has_missed = true;
 }
 
-static bool host_needs_ascii(struct gateway_client *client)
+static enum nats_charset host_charset(struct gateway_client *client)
 {
-    return ((struct nats_client *) client)->options.needs_ascii;
+    return ((struct nats_client *) client)->options.charset;
 }
 
 const struct jet_host nats_jet_host = {
     .send = host_send,
     .is_bound = nats_is_bound,
     .is_isolated = host_is_isolated,
-    .needs_ascii = host_needs_ascii,
+    .charset = host_charset,
     .miss = host_miss,
     .refuse = host_refuse,
 };

@@ -394,8 +394,8 @@ static void write_message(struct nats_client *self, struct nats_subscription *on
     struct span headers = message->headers;
     LOCAL_BUF(escaped);
     headers.size = self->options.takes_headers ? headers.size : 0;
-    if (self->options.needs_ascii) {
-        headers = nats_headers_in_ascii(headers, &escaped);
+    if (self->options.charset != NATS_ANY_BYTES) {
+        headers = nats_headers_in(self->options.charset, headers, &escaped);
     }
     uint8_t *start = buf_reserve(out, message->subject.size + one->sid.size + message->reply.size +
                                           LINE_OVERHEAD);

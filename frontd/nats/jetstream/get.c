@@ -26,9 +26,7 @@ static void json_answer(struct jet_call *call, const struct jet_get *self,
     struct span headers = jet_headers_of(call->jet, buf_span(&call->stream), &walk->record, "");
     LOCAL_BUF(stream);
     LOCAL_BUF(escaped);
-    if (call->jet->host->needs_ascii(call->jet->client)) {
-        headers = nats_headers_in_ascii(headers, &escaped);
-    }
+    headers = nats_headers_in(call->jet->host->charset(call->jet->client), headers, &escaped);
     jet_show_name(&stream, buf_span(&call->stream), false);
     JSON_OBJECT (&out, "message") {
         json_put_text(&out, "subject", jet_subject_of(&walk->record, buf_span(&stream)));

@@ -24,8 +24,8 @@ struct jet_host {
     bool (*is_bound)(struct gateway_client *client, struct span subject, struct span queue);
     /* May this node's catalogue lack streams and consumers, so that waiting does not help? */
     bool (*is_isolated)(struct gateway_client *client);
-    /* Do headers inside an answer need nats_headers_in_ascii? `send` converts all others. */
-    bool (*needs_ascii)(struct gateway_client *client);
+    /* What can the client read in headers inside an answer? `send` converts all others. */
+    enum nats_charset (*charset)(struct gateway_client *client);
     /* A request has failed because this node is cut off. Another node might serve it. */
     void (*miss)(struct gateway_client *client);
     /* Report that a PUB without a reply subject has failed. */

@@ -12,15 +12,30 @@ struct span jet_subject_of(const struct batch_record *record, struct span shown_
                                                                              : shown_stream;
 }
 
-static bool run_headers_set(struct buf *out, const struct batch_record *record)
+/* May a NATS client have published the record? Its key is then a subject, and it has neither the
+ * timestamp of a Kafka client nor the header of an AMQP client. No record names its writer. */
+static bool may_be_from_nats(const struct batch_record *record)
+{
+    struct span name;
+    struct span value;
+    for (struct span rest = record->raw; batch_header_next(&rest, &name, &value) == 1;) {
+        if (span_is(name, "amqp")) {
+            return false;
+        }
+    }
+    return !record->has_event_ms && jet_subject_of(record, span_of("")).size != 0;
+}
+
+static bool run_headers_set(struct buf *out, const struct batch_record *record, bool is_from_nats)
 {
     LOCAL_BUF(fields);
-    struct nats_header header;
+    struct nats_header header = {.is_from_nats = is_from_nats};
     if (!jet_run_headers(record, &fields)) {
         return false;
     }
     buf_set(out, span_of("NATS/1.0\r\n"));
-    for (struct span rest = buf_span(&fields); nats_header_next(&rest, &header);) {
+    struct span rest = buf_span(&fields);
+    while (batch_header_next(&rest, &header.name, &header.value) == 1) {
         nats_header_write(out, header);
     }
     return true;
@@ -31,15 +46,16 @@ struct span jet_headers_of(struct jet *jet, struct span stream, const struct bat
 {
     struct buf *out = &jet->headers;
     struct span rest = record->raw;
-    struct nats_header header;
     bool lacks_id = record->id.size != 0 && pb_is_text(record->id);
     bool is_marker = record->is_null && stream_spec_view(jet_spec_of(jet, stream)).table;
     if (record->headers == 0 && !lacks_id && !is_marker && more[0] == '\0') {
         return span_of("");
     }
+    bool is_from_nats = may_be_from_nats(record);
+    struct nats_header header = {.is_from_nats = is_from_nats};
     buf_set(out, span_of("NATS/1.0\r\n"));
-    while (nats_header_next(&rest, &header)) {
-        if (span_is(header.name, JET_SCHEDULE) && run_headers_set(out, record)) {
+    while (batch_header_next(&rest, &header.name, &header.value) == 1) {
+        if (span_is(header.name, JET_SCHEDULE) && run_headers_set(out, record, is_from_nats)) {
             lacks_id = false;
             break;
         }
@@ -48,7 +64,8 @@ struct span jet_headers_of(struct jet *jet, struct span stream, const struct bat
         nats_header_write(out, header);
     }
     if (lacks_id) {
-        nats_header_write(out, (struct nats_header){span_of("Nats-Msg-Id"), record->id, false});
+        nats_header_write(out,
+                          (struct nats_header){span_of("Nats-Msg-Id"), record->id, is_from_nats});
     }
     if (is_marker) { /* some clients look only for the first of these headers */
         buf_append_text(out, "KV-Operation: PURGE\r\nNats-Marker-Reason: MaxAge\r\n");

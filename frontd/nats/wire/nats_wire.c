@@ -143,6 +143,23 @@ int nats_parse(struct span input, uint64_t payload_max, struct nats_command *ret
 
 /* --- CONNECT --- */
 
+/* NATS's Java client silently stops at a byte beyond ASCII, and nats-py before 2.15 then drops all
+ * headers of the message. The Rust client closes its connection at headers that are not UTF-8. */
+static enum nats_charset charset_of(const struct nats_options *options)
+{
+    struct span version = options->version;
+    uint64_t major = 0;
+    uint64_t minor = 0;
+    bool is_before_2_15 = str_to_u64(str_take(&version, '.'), &major) == 0 &&
+                          str_to_u64(str_take(&version, '.'), &minor) == 0 &&
+                          (major < 2 || (major == 2 && minor < 15));
+    if (span_is(options->language, "java") ||
+        (span_is(options->language, "python3") && is_before_2_15)) {
+        return NATS_ONLY_ASCII;
+    }
+    return span_is(options->language, "rust") ? NATS_ONLY_UTF8 : NATS_ANY_BYTES;
+}
+
 bool nats_options_read(struct buf *json, struct nats_options *self)
 {
     const struct {
@@ -189,7 +206,9 @@ bool nats_options_read(struct buf *json, struct nats_options *self)
             }
         }
     }
-    self->needs_ascii |= span_is(self->language, "java");
+    if (self->language.size != 0) { /* a second CONNECT may leave it out */
+        self->charset = charset_of(self);
+    }
     return parser.problem == NULL;
 }
 
@@ -224,12 +243,13 @@ const char *nats_headers_read(struct span block, struct buf *fields)
     return NULL;
 }
 
-/* Clients fail on a status that does not begin with three digits, or that is no text. */
+/* Clients fail on a status whose first word is not three digits, or that is no text. */
 static bool is_status(struct nats_header header)
 {
     uint64_t code = 0;
     return span_is(header.name, VERSION) && header.value.size >= 3 &&
            str_to_u64(span_make(header.value.data, 3), &code) == 0 &&
+           (header.value.size == 3 || header.value.data[3] == ' ') &&
            (header.is_from_nats || pb_is_text(header.value));
 }
 

@@ -4,6 +4,7 @@
 #define FRONTD_NATS_WIRE_NATS_WIRE_H
 
 #include "common/base/buf.h"
+#include "common/gateways/nats_header.h"
 #include "common/wire/es.h"
 
 enum { NATS_LINE_SIZE_MAX = 4096 };
@@ -34,9 +35,9 @@ struct nats_options {
     bool is_verbose;
     bool has_echo;
     bool takes_headers;
-    bool needs_ascii; /* in headers: see nats_headers_in_ascii */
     bool takes_no_responders;
     bool takes_info;
+    enum nats_charset charset; /* of the headers that the client can read */
     struct span nkey;
     struct span jwt;
     struct span signature; /* of the nonce */
