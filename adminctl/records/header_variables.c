@@ -11,7 +11,8 @@
 #include "common/wire/batch.h"
 #include "common/wire/pb.h"
 
-#define PREFIX "RAILGUN_HEADER_"
+#define PREFIX        "RAILGUN_HEADER_"
+#define BINARY_SUFFIX "_BASE64"
 
 enum { VARIABLES_MAX = 256, BYTES_MAX = 64 << 10 };
 
@@ -33,20 +34,37 @@ static void remove_inherited(void)
     }
 }
 
-/* Append the name and the value of a header's variable. */
-static void put_variable(struct span name, struct span value, struct buf *variable,
-                         struct buf *text)
+static void put_name(struct span name, struct buf *variable)
 {
     buf_append_text(variable, PREFIX);
     for (size_t i = 0; i < name.size; i++) {
         buf_append_byte(variable, isalnum(name.data[i]) ? (uint8_t) toupper(name.data[i]) : '_');
     }
+}
+
+/* Append the value to `text`. A binary value also extends the name in `variable`. */
+static void put_value(struct span value, struct buf *variable, struct buf *text)
+{
     if (pb_is_text(value) && span_find(value, '\0') == value.size) {
         buf_append(text, value);
     } else {
-        buf_append_text(variable, "_BASE64");
+        buf_append_text(variable, BINARY_SUFFIX);
         base64_encode(text, value);
     }
+}
+
+/* Remove the variable that an earlier header of this name has set. Returns how many there were. */
+static size_t remove_earlier(struct span name)
+{
+    LOCAL_BUF(variable);
+    size_t count = 0;
+    put_name(name, &variable);
+    for (int form = 0; form < 2; form++) {
+        count += getenv(buf_text(&variable)) != NULL;
+        (void) unsetenv(buf_text(&variable)); /* the name is valid */
+        buf_append_text(&variable, BINARY_SUFFIX);
+    }
+    return count;
 }
 
 void header_variables_set(struct span message)
@@ -59,14 +77,15 @@ void header_variables_set(struct span message)
     for (struct span name, value; batch_header_next(&message, &name, &value) == 1;) {
         LOCAL_BUF(variable);
         LOCAL_BUF(text);
-        put_variable(name, value, &variable, &text);
+        omitted += remove_earlier(name);
+        put_name(name, &variable);
+        put_value(value, &variable, &text);
         if (count == VARIABLES_MAX || variable.size + text.size > BYTES_MAX - bytes) {
             omitted++;
             continue;
         }
         count++;
         bytes += variable.size + text.size;
-        omitted += getenv(buf_text(&variable)) != NULL; /* the earlier header of this name */
         (void) setenv(buf_text(&variable), buf_text(&text), 1);
     }
     (void) setenv("RAILGUN_OMITTED_HEADERS", STR_FORMAT(32, "%zu", omitted), 1);

@@ -7,6 +7,7 @@ import base64
 import json
 import os
 import queue
+import re
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
@@ -314,7 +315,10 @@ def test_each_protocol_reads_the_records_of_each_other(node: Node) -> None:
             amqp.channel.queue_declare(jobs, durable=True)
             writer.store(stream)
             for reader in clients[:-1]:
-                check(reader.read(stream), reader.expect(writer.sends), writer, reader)
+                wanted = reader.expect(writer.sends)
+                if isinstance(reader, Nats) and isinstance(writer, Python):  # its key is a subject
+                    wanted[ALL.index(("blob", BLOB))] = "blob", "\x01\ufffd%%0D%0A".encode()
+                check(reader.read(stream), wanted, writer, reader)
             if isinstance(writer, Nats):  # a queue has no subjects
                 node.adminctl("pipe", stream, "-g", "copy", "--to", jobs, "-n", "1")
             else:
@@ -489,6 +493,18 @@ def test_commands_get_the_headers_and_their_replies_keep_the_trace(node: Node) -
             assert service.stderr and service.stderr.readline()  # it has subscribed
             reply = native.client.request("service", "x", headers=ALL, timeout=PATIENCE)
         assert reply.headers == TRACE and variables(reply.payload.decode()) == wanted
+
+
+def test_a_command_never_gets_an_earlier_header_in_place_of_the_last(node: Node) -> None:
+    node.adminctl("stream", "ensure", "repeated")
+    headers = [("a", b"old"), ("a", b"\xff"), ("b", b"\xff"), ("b", b"new"), ("c", b"old"),
+               ("c", b"x" * 70_000)]
+    with ExitStack() as stack:
+        Kafka(node, stack).store("repeated", *headers)
+    printed = node.adminctl("consume", "repeated", "-g", "g", "-n", "1", "--exec", "env")
+    assert set(re.findall(r"^RAILGUN_HEADER_([ABC](?:_BASE64)?=.*)", printed, re.MULTILINE)) == {
+        "A_BASE64=/w==", "B=new"}
+    assert "RAILGUN_OMITTED_HEADERS=5\n" in printed
 
 
 if __name__ == "__main__":
