@@ -6,6 +6,7 @@
 #include "common/access/amqp_users.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/gateways/amqp_definitions.h"
 #include "common/gateways/amqp_exchange.h"
 #include "common/gateways/amqp_export.h"
 #include "common/gateways/amqp_json.h"
@@ -138,6 +139,18 @@ static int add_vhosts(struct export *self, struct ctl *ctl)
     return result;
 }
 
+/* RabbitMQ refuses permissions for a vhost that the file lacks, even if that vhost is empty. */
+static void ensure_vhost(const struct export *self, struct span vhost)
+{
+    const json_t *vhosts = json_object_get(self->root, "vhosts");
+    for (size_t i = 0; i < json_array_size(vhosts); i++) {
+        if (span_is(vhost, item_text(json_array_get(vhosts, i), "name"))) {
+            return;
+        }
+    }
+    add(self, "vhosts", amqp_export_vhost(vhost, span_of("")));
+}
+
 static void add_user(const struct export *self, const Railgun__User *user)
 {
     LOCAL_BUF(namespaces);
@@ -151,6 +164,7 @@ static void add_user(const struct export *self, const Railgun__User *user)
         value_set(item, "user", value_of_text(span_of(amqp_user_login(user))));
         value_set(item, "vhost", value_of_text(buf_span(&vhost)));
         add(self, "permissions", item);
+        ensure_vhost(self, buf_span(&vhost));
     }
 }
 

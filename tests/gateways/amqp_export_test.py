@@ -75,6 +75,16 @@ def test_a_user_that_cannot_see_all_gets_no_export(node: Node) -> None:
         assert f"hide {kind}s" in error(f"no-{kind}", "--role=operator", "--force", denial)
 
 
+def test_an_export_has_the_empty_vhosts_of_its_permissions(node: Node) -> None:
+    rights = [{"user": name, "vhost": "empty", "configure": "", "write": ".*", "read": ""}
+              for name in ("ann", "bob")]
+    users = [{"name": each["user"], "password": "secret"} for each in rights]
+    actions(node, {"users": users, "permissions": rights})
+    exported = ask(node, "amqp", "export")
+    assert all(each in exported["permissions"] for each in rights)
+    assert [each["name"] for each in exported["vhosts"]].count("empty") == 1
+
+
 def test_bindings_and_policies_are_listed(node: Node) -> None:
     def rows(*words: str) -> list[tuple[Any, ...]]:
         return [tuple(row.values()) for row in ask(node, "-N", "lists", *words)]
