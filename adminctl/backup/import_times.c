@@ -110,7 +110,8 @@ static void warn_of_expiry(const struct import *self)
 static const char *check_time(struct import *self, uint64_t ts_us)
 {
     if (ts_us == 0) {
-        return "--keep-times needs ts_us, as a whole number of microseconds since 1970";
+        return "--keep-times needs ts_us, as a whole number of microseconds since 1970, or the "
+               "timestamp of a Kafka record";
     }
     if (ts_us < TS_US_MIN || ts_us > timesource_real_us(timesource_system()) + CLOCK_SKEW_US) {
         return str_format(self->problem, sizeof(self->problem),
@@ -120,7 +121,7 @@ static const char *check_time(struct import *self, uint64_t ts_us)
     if (ts_us < self->last_us) {
         return str_format(self->problem, sizeof(self->problem),
                           "the times go backwards: ts_us %" PRIu64 " follows %" PRIu64
-                          ". Sort the lines by ts_us and offset",
+                          ". Sort the lines by their time and offset",
                           ts_us, self->last_us);
     }
     return NULL;

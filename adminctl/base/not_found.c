@@ -220,6 +220,12 @@ void not_found_explain(const char *failure, struct buf *detail, struct buf *reme
                 look.search.stream != NULL
                     ? HINT("adminctl %-s %s", kinds[look.search.thing].list, look.search.stream)
                     : HINT("adminctl %-s", kinds[look.search.thing].list));
+            if (thing == THING_STREAM && look.name == running->arguments[0] &&
+                span_is(span_or_empty(running->verb), "import")) {
+                buf_printf(remedy, ", or create the stream: `%s`",
+                           HINT("adminctl %-s stream ensure %s",
+                                HINT_NAMESPACE(running->namespace_), look.name));
+            }
             break;
         }
     }

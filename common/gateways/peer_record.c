@@ -226,6 +226,33 @@ static const char *find_unknown(json_t *object, const char *known)
     return NULL;
 }
 
+/* RabbitMQ shows each string that is not UTF-8 as a sentence that ends in lines of base64. Restore
+ * these strings, at any depth. Returns false if one is damaged. */
+static bool restore_binary(json_t *value)
+{
+    LOCAL_BUF(digits);
+    LOCAL_BUF(bytes);
+    struct span prefix = span_of("Not UTF-8, base64 is: ");
+    struct span text = span_make(json_string_value(value), json_string_length(value));
+    if (span_begins_with(text, prefix)) {
+        struct span rest = span_after(text, prefix.size);
+        while (rest.size != 0) {
+            buf_append(&digits, str_take(&rest, '\n'));
+        }
+        return base64_decode_as(BASE64_STANDARD, buf_span(&digits), &bytes) &&
+               json_string_setn_nocheck(value, buf_text(&bytes), bytes.size) == 0;
+    }
+    bool is_ok = true;
+    for (size_t i = 0; is_ok && i < json_array_size(value); i++) {
+        is_ok = restore_binary(json_array_get(value, i));
+    }
+    for (void *at = json_object_iter(value); is_ok && at != NULL;
+         at = json_object_iter_next(value, at)) {
+        is_ok = restore_binary(json_object_iter_value(at));
+    }
+    return is_ok;
+}
+
 static enum peer_result translate_rabbit(struct span text, struct buf *line, struct buf *problem)
 {
     LOCAL_BUF(body);
@@ -253,6 +280,10 @@ static enum peer_result translate_rabbit(struct span text, struct buf *line, str
                                    .key = span_of(item_text(item, "routing_key"))};
     if (message.exchange.size > AMQP_SHORT_MAX || json_is_string(properties)) {
         buf_append_text(problem, "its exchange or its properties are not valid");
+        return PEER_REFUSED;
+    }
+    if (!restore_binary(json_object_get(properties, "headers"))) {
+        buf_append_text(problem, "a header that is not UTF-8 has no valid base64");
         return PEER_REFUSED;
     }
     if (!item_check(item, "payload", "routing_key exchange", problem) ||

@@ -97,8 +97,8 @@ static bool path_exists(const ProtobufCMessageDescriptor *type, const char *path
     return true;
 }
 
-/* Suggest the name with and without its unit. */
-static void suggest_field(struct suggest *self, const char *name)
+/* Suggest the name with and without its unit. The nearest name so far is kept in `best`. */
+static void suggest_field(struct suggest *self, const char *name, struct buf *best)
 {
     char plain[SETTING_WORD_MAX];
     (void) snprintf(plain, sizeof(plain), "%s", name);
@@ -109,7 +109,10 @@ static void suggest_field(struct suggest *self, const char *name)
     }
     suggest_try(self, plain);
     suggest_try(self, name);
-    self->best = self->best == plain ? name : self->best;
+    if (self->best == plain) {
+        buf_set(best, span_of(plain));
+        self->best = buf_text(best);
+    }
 }
 
 static void path_refuse(const ProtobufCMessageDescriptor *type, const char *path,
@@ -123,10 +126,11 @@ static void path_refuse(const ProtobufCMessageDescriptor *type, const char *path
         word = path_word(&rest);
         field = field_find(type, word);
     }
+    LOCAL_BUF(best);
     struct suggest suggest;
     suggest_start(&suggest, word);
     for (unsigned i = 0; field == NULL && i < type->n_fields; i++) {
-        suggest_field(&suggest, type->fields[i].name);
+        suggest_field(&suggest, type->fields[i].name, &best);
     }
     buf_printf(problem, "%s: no such field", path);
     if (suggest.best != NULL) {

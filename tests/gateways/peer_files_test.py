@@ -61,6 +61,7 @@ def test_what_rpk_prints_is_imported_indented_or_not(node: Node) -> None:
             {"event_ms": 1700000000001, "key": "bob", "payload": "", "is_null": True}]
     assert load(node, "timed", json.dumps(RPK), "--keep-times") == ""
     assert node.adminctl("read", "timed", "-f", "%t\n").startswith("2023-11-14T22:13:20")
+    assert "by their time" in load(node, "unsorted", json.dumps(RPK[::-1]), "--keep-times")
 
 
 def test_the_messages_of_a_get_come_back_with_their_properties(node: Node) -> None:
@@ -81,10 +82,24 @@ def test_the_messages_of_a_get_come_back_with_their_properties(node: Node) -> No
     assert base64.b64decode(records(node, "bare")[0]["payload_base64"]) == b"\xff\0"
 
 
+def test_the_binary_headers_of_a_get_are_decoded(node: Node) -> None:
+    binary = bytes(range(256))
+    shown = "Not UTF-8, base64 is: " + base64.encodebytes(binary).decode().strip()
+    headers = {"sig": shown, "table": {"list": [shown, "text"]}}
+    with channel_of(node) as channel:
+        channel.queue_declare("signed", durable=True)
+        assert load(node, "signed", json.dumps({**RABBIT, "properties": {"headers": headers}}),
+                    "--skip", "0") == ""
+        properties = channel.basic_get("signed")[1]
+    assert properties.headers == {"sig": binary, "table": {"list": [binary, "text"]}}
+
+
 def test_an_incomplete_message_or_file_is_refused(node: Node) -> None:
     for number, (content, reason) in enumerate([
         (json.dumps({**RABBIT, "payload_bytes": 9}), "without `truncate`"),
         (json.dumps({**RABBIT, "payload": "no!"}), "payload_encoding must be"),
+        (json.dumps({**RABBIT, "properties": {"headers": {"a": "Not UTF-8, base64 is: !"}}}),
+         "no valid base64"),
         (json.dumps({**RABBIT, "more": 1}), "'more' would be lost"),
         (json.dumps({**RABBIT, "properties": {"colour": 1}}), "'colour' would be lost"),
         (json.dumps({**RPK[0], "value": "\ufffd"}), "use kcat -J"),
@@ -96,6 +111,13 @@ def test_an_incomplete_message_or_file_is_refused(node: Node) -> None:
     ]):
         error = load(node, f"bad{number}", content)
         assert reason in error, (content, error)
+
+
+def test_a_missing_stream_and_a_misspelt_field_get_hints(node: Node) -> None:
+    assert "stream ensure absent`" in load(node, "absent", json.dumps(RPK), "--skip", "0")
+    done = subprocess.run(node.command("stream", "ensure", "-f", "-"), capture_output=True,
+                          input="streams: [{name: a, max_agee: 1d}]", text=True, check=False)
+    assert "did you mean max_age?" in done.stderr, done
 
 
 def test_a_plan_means_the_same_in_each_language(node: Node) -> None:

@@ -85,7 +85,7 @@ TEST_WITHIN(errors_are_json_for_programs_and_name_what_was_meant, 60)
     ck_assert_int_eq(NODE_CTL(node, &said, "cluster", "join", "TOKEN"), USAGE);
     ck_assert(process_complained(&said, "adminctl up --join TOKEN"));
     ck_assert_int_eq(SHELL("$A stream ensure s --set dedup.windw=5m"), USAGE);
-    ck_assert(process_complained(&said, "did you mean dedup.window_ms?"));
+    ck_assert(process_complained(&said, "did you mean dedup.window?"));
     ck_assert_int_eq(SHELL("$A explain notfound"), NOT_FOUND);
     ck_assert(process_complained(&said, "did you mean NOT_FOUND?"));
 }

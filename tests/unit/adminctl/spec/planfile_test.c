@@ -59,7 +59,7 @@ TEST(a_mistake_in_a_plan_file_is_refused_with_its_line)
     check_refused("streams = (\n{ name = \"a\";\n max_age = 30; } );",
                   "line 3: max_age: '30' has no unit: add ms, s, m, h or d");
     check_refused("streams = (\n{ name = \"a\";\n maxage = 1; } );",
-                  "line 3: maxage: no such field: did you mean max_age_ms?");
+                  "line 3: maxage: no such field: did you mean max_age?");
     check_refused("streams = ( { name = \"a\"; dedup = { mode = \"on\"; }; } );",
                   "line 1: dedup.mode: 'on' is not one of auto, optional, required, off");
     check_refused("exchanges = ( { name = \"a\"; groups = (); } );",
@@ -79,7 +79,7 @@ TEST(a_mistake_in_a_plan_file_is_refused_with_its_line)
 TEST(a_mistake_in_yaml_or_json_is_refused_with_its_line)
 {
     check_refused("streams:\n  - name: a\n    maxage: 1s\n",
-                  "line 3: maxage: no such field: did you mean max_age_ms?");
+                  "line 3: maxage: no such field: did you mean max_age?");
     check_refused("{\"streams\": [\n{\"name\": \"a\",\n\"name\": \"b\"}]}",
                   "line 3: name: is given twice");
     check_refused("{\"streams\": [\n{\"name\": \"a\"}\n{}]}",
