@@ -6,7 +6,7 @@ import { h, note } from "./dom.js";
 import * as format from "./format.js";
 
 const AGAIN_MS = 500;
-const PHRASE_MAJORITY = "would have no majority"; // as in common/base/causes.h
+const PHRASE_MAJORITY_NEEDED = "would have no majority, because"; // as in common/base/causes.h
 
 /**
  * How many streams a node leads, as in `adminctl cluster status`. A stream with one replica does
@@ -46,7 +46,8 @@ export function drain({ node }) {
   ask(`Drain node ${node}?`, "Drain", [effects, progress, offer], async (closed) => {
     const { needed_by = [], needed_by_count = 0 } =
       await drainWhenReady(node, force.checked, progress, closed).catch((error) => {
-        if (!(error instanceof Refusal && error.detail.includes(PHRASE_MAJORITY))) throw error;
+        const isNeeded = error instanceof Refusal && error.detail.includes(PHRASE_MAJORITY_NEEDED);
+        if (!isNeeded) throw error;
         offer.hidden = false;
         throw new Error(`Refused: ${error.detail}. First start or undrain the other node`);
       });
