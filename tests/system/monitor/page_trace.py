@@ -17,7 +17,7 @@ def a_message_is_traced_into_its_dead_letter(page: Browser, cluster: Cluster) ->
     page.click("Trace")
     page.type("input[name=value]", "order 4711")
     page.press("Enter")
-    page.shows("1 record found", "shipping", "waiting", f"a dead letter: REJECTED, {MARKUP}")
+    page.shows("1 record found", "shipping", "waiting", f"A dead letter: REJECTED, {MARKUP}")
     page.click(trace_id)
     page.shows("2 records found", "This is a dead letter of traced, group billing")
     fits(page)

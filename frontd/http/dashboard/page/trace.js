@@ -37,7 +37,7 @@ function groupLine({ stream }, { name, shown_name, state, detail, dead }) {
   return h("p", { "data-group": name },
     link(shown_name ?? name, ["streams", stream, "groups", name]), " ",
     badge(TONES[state] ?? state, state),
-    `${detail.startsWith(state) ? detail.slice(state.length) : ` ${detail}`}. `,
+    ` ${detail === state ? "" : `${detail[0].toUpperCase()}${detail.slice(1)}. `}`,
     dead?.dlq_stream && dead.dlq_offset
       ? recordLink("Open the dead letter", dead.dlq_stream, dead.dlq_offset) : undefined);
 }
