@@ -191,11 +191,13 @@ groups:
           summary: "Compactions on {{ $labels.instance }} have failed more than once"
 
       # The lowest lag of the last 10 minutes is not below the highest lag 15 minutes earlier.
+      # If a group's filter matches none of the records in its lag, the age is 0.
       - alert: RailgunGroupBehind
         expr: >
           min_over_time(railgun_group_lag_records[10m]) > 0
           and min_over_time(railgun_group_lag_records[10m])
           >= max_over_time(railgun_group_lag_records[10m] offset 15m)
+          unless on (stream, group) railgun_group_oldest_age_seconds == 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -143,6 +143,23 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, bool wit
     }
 }
 
+/* Return the group's floor, raised over the records that the search for a stall has found not to
+ * match the group's filter. */
+static uint64_t floor_of_matches(const struct groups *self, uint64_t group_id,
+                                 const struct hosted *hosted, const struct group_numbers *numbers)
+{
+    const struct key_filter *filter;
+    const struct stall_watch *watch =
+        hosted != NULL ? &hosted->watch : groups_unused_watch(self, group_id, &filter);
+    if (watch == NULL || watch->searched == 0 || numbers->floor + 1 < numbers->cursor) {
+        return numbers->floor;
+    }
+    struct span spec = hosted != NULL ? buf_span(&group_replicated(hosted->group)->spec)
+                                      : groups_known_one(self, group_id).spec;
+    return hash_bytes(spec, 0) == watch->filter_hash ? max_u64(numbers->floor, watch->searched - 1)
+                                                     : numbers->floor;
+}
+
 static struct groups_item item_of(const struct groups *self, uint64_t group_id)
 {
     struct hosted *hosted = groups_find(self, group_id);
@@ -157,11 +174,11 @@ static struct groups_item item_of(const struct groups *self, uint64_t group_id)
         item.acked = hosted->acked_here;
     }
     if (stream_leads(self->stream)) {
-        uint64_t ts_us =
-            item.lag != 0 ? groups_oldest_ts_us(self->stream, hosted, numbers.floor) : 0;
-        item.lag_ms = ts_us != 0 ? stream_age_us(self->stream, ts_us) / 1000 : 0;
         item.stall_cause =
             (hosted != NULL ? stall_of(hosted, item.lag) : stall_of_unused(self, group_id)).cause;
+        uint64_t floor = floor_of_matches(self, group_id, hosted, &numbers);
+        uint64_t ts_us = item.lag != 0 ? groups_oldest_ts_us(self->stream, hosted, floor) : 0;
+        item.lag_ms = ts_us != 0 ? stream_age_us(self->stream, ts_us) / 1000 : 0;
     }
     return item;
 }

@@ -216,6 +216,14 @@ def test_jetstreams_consumers_stall_unless_their_filter_matches_nothing(node: No
         assert ask(node, "connection", "ls", stall["connection"])[0]["protocol"] == "nats"
         check_stalled(node, "EVENTS", "absent", "no_member")
         assert not row(node, "EVENTS", "unmatched")["is_stalled"]
+        add_consumer(peer, "EVENTS", "served", filter_subject="EVENTS.rare")
+        peer.request("EVENTS.rare", "wanted")
+        peer.request(peer.pull("EVENTS.served", 1)[0].reply, "+ACK")
+        peer.request("EVENTS.new", "not wanted")
+        wait_for(lambda: row(node, "EVENTS", "served")["lag_ms"] >= 2000)
+        for group, has_age in ("unmatched", False), ("served", False), ("absent", True):
+            [(_, age)] = series(node, "oldest_age_seconds", "EVENTS", group)
+            assert (age > 0) == has_age and row(node, "EVENTS", group)["lag"] > 0, (group, age)
 
 
 def test_a_queue_is_stalled_by_its_consumer_and_then_by_the_lack_of_one(node: Node) -> None:

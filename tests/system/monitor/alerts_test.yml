@@ -290,6 +290,12 @@ tests:
         values: '9-1x9 9-1x9 9-1x9 9-1x9 9-1x9'
       - series: 'railgun_group_lag_records{stream="orders",group="busier"}'
         values: '9-1x9 9-1x9 99-1x9 99-1x9 99-1x9'
+      - series: 'railgun_group_lag_records{stream="orders",group="unmatched"}'
+        values: '0x10 0+5x60'
+      - series: 'railgun_group_oldest_age_seconds{stream="orders",group="unmatched"}'
+        values: '0x70'
+      - series: 'railgun_group_oldest_age_seconds{stream="orders",group="stands"}'
+        values: '0x10 0+60x60'
     alert_rule_test:
       - eval_time: 18m
         alertname: RailgunGroupBehind
