@@ -1,5 +1,6 @@
 /* group pause, resume, seek, release, delete. When the command ends, the change is durable. The
  * server decides whether a change is allowed, for all chosen partitions at once. */
+#include <inttypes.h>
 #include <string.h>
 
 #include "common/base/hint.h"
@@ -222,6 +223,13 @@ static int group_release(struct ctl *ctl)
     int result = ASK(ctl, &request, ctl->what, &answer);
     if (result != 0) {
         return result;
+    }
+    if (request.has_member && answer->released == 0) {
+        ctl_note("member %" PRIu64 " does not exist, or holds no such message: `%s` lists the "
+                 "members",
+                 given_member,
+                 HINT("adminctl %-s group info %s %s", HINT_NAMESPACE(ctl->namespace_),
+                      ctl->arguments[0], ctl->arguments[1]));
     }
     struct output *out = report_object(ctl);
     output_text(out, "group", span_of(ctl->arguments[1]));

@@ -8,7 +8,7 @@ from typing import Any
 from amqp_wire import Wire
 from confluent_kafka import Consumer  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, wait_for
-from kafka_commands_test import person
+from kafka_commands_test import person, script
 from kafka_share_test import start
 from pika import spec  # type: ignore[import]
 from stalled_clients import (
@@ -126,6 +126,7 @@ def test_a_member_that_holds_a_message_is_named_and_the_remedy_works(node: Node)
         [connection] = ask(node, "connection", "ls", stall["connection"])
         assert connection["consumers"] == 1 and connection["client"].startswith("adminctl")
         release = shlex.split(stall["remedy"].split("`")[3])
+        assert "does not exist" in script(node, "group release held work --member 99").stderr
         assert ask(node, *release[1:])["released"] >= 1
 
 
