@@ -41,6 +41,28 @@ static void put_connection(struct output *out, const Railgun__FrontdConnections 
     output_end(out);
 }
 
+/* The server asks only the nodes that it can reach, so name the other nodes. */
+static void note_missing_nodes(struct ctl *ctl, const Railgun__DescribeOk *answer)
+{
+    LOCAL_MESSAGE(Railgun__ClusterOk, status);
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
+    if (ASK_QUIETLY(ctl, &request, &status, NULL) != 0) {
+        ctl_note("the list may lack nodes, because the cluster's status is unknown");
+        return;
+    }
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        bool is_listed = false;
+        for (size_t j = 0; j < answer->n_frontds; j++) {
+            is_listed |= answer->frontds[j]->node == status->nodes[i]->node;
+        }
+        if (!is_listed) {
+            ctl_note("the connections of node %" PRIu32 " are unknown, because the node cannot be "
+                     "reached: see `adminctl cluster status`",
+                     status->nodes[i]->node);
+        }
+    }
+}
+
 static int connection_ls(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
@@ -75,6 +97,7 @@ static int connection_ls(struct ctl *ctl)
                          "in/s=bytes_in_per_s out/s=bytes_out_per_s unsent:? client");
     }
     int printed = report_end(&out);
+    note_missing_nodes(ctl, answer);
     if (result == 0 && shown < count) {
         result = ctl_refuse(ERR_IO,
                             "only %" PRIu64 " of %" PRIu64

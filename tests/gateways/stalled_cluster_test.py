@@ -2,6 +2,7 @@
 
 import os
 import re
+import subprocess
 from contextlib import ExitStack
 
 from gateway_cluster import Cluster, enter_network
@@ -19,6 +20,11 @@ def stalled_series(node: Node) -> list[str]:
     return re.findall(r"^railgun_group_stalled{.*", text, re.M)
 
 
+def notes(node: Node) -> str:
+    command = node.command("connection", "ls")
+    return subprocess.run(command, capture_output=True, text=True, check=False).stderr
+
+
 def test_each_node_shows_the_leaders_verdict(cluster: Cluster) -> None:
     nodes = cluster.nodes
     with native_holder(nodes[0], "orders", "work"):
@@ -29,10 +35,12 @@ def test_each_node_shows_the_leaders_verdict(cluster: Cluster) -> None:
     reports = [stalled_series(node) for node in nodes]
     wanted = ['railgun_group_stalled{stream="orders",group="work",cause="no_member"} 1']
     assert sorted(reports) == [[], [], wanted], reports
+    wait_for(lambda: notes(nodes[0]) == "")
     leader = reports.index(wanted)
     with cluster.kill(leader):
         others = [node for node in nodes if node is not nodes[leader]]
         wait_for(lambda: wanted in map(stalled_series, others))
+        wait_for(lambda: f"connections of node {leader + 1} are unknown" in notes(others[0]))
 
 
 if __name__ == "__main__" and enter_network():
