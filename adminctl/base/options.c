@@ -414,6 +414,10 @@ bool options_read(const struct command_help *help, const struct option_spec *spe
     }
     if (self->count < arguments_min) {
         self->exit_code = ctl_usage("an argument is missing (usage: %s)", help->usage);
+        if (self->count == 1 && strstr(help->usage, " STREAM GROUP") != NULL) {
+            ctl_note("`adminctl group ls` lists each group with its stream or Kafka topic. In the "
+                     "dashboard, a Kafka group's page has the link \"All topics of this group\"");
+        }
         return false;
     }
     return true;

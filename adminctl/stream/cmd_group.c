@@ -1,5 +1,6 @@
 /* group: ls, info and pending. ensure is in configure.c; pause, resume, seek, release and delete
  * are in group_control.c. */
+#include "common/gateways/kafka_group.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
@@ -19,13 +20,36 @@ static int list_groups(struct ctl *ctl)
     return ask_list(ctl, &request, ctl->what, foreign_show_item);
 }
 
+/* Kafka's tools name a group without a topic, so its users give a group in place of the stream. */
+static void note_if_group(struct ctl *ctl, const char *name)
+{
+    LOCAL_MESSAGE(Railgun__ListOk, page);
+    LOCAL_BUF(stored);
+    kafka_group_native(&stored, span_of(name));
+    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                             .prefix = borrowed(buf_text(&stored))};
+    bool is_listed = ctl->client != NULL && ASK_QUIETLY(ctl, &request, &page, NULL) == 0;
+    for (size_t i = 0; is_listed && i < page->n_items; i++) {
+        if (strcmp(or_empty(page->items[i]->group), request.prefix) == 0) {
+            ctl_note("'%s' is a group: `adminctl group ls`, without a stream, lists its streams. "
+                     "The dashboard shows all topics of a Kafka group at /#/groups?kafka=%s",
+                     name, request.prefix);
+            return;
+        }
+    }
+}
+
 static int group_ls(struct ctl *ctl)
 {
     /* JSON calls the age lag_ms */
     listing_set_form(ctl,
                      "stream group state stalled:? lag:n oldest oldest=lag_ms in_flight:n dead:n "
                      "members partition");
-    return list_groups(ctl);
+    int result = list_groups(ctl);
+    if (ctl->argument_count != 0 && result == CTL_NOT_FOUND) {
+        note_if_group(ctl, ctl->arguments[0]);
+    }
+    return result;
 }
 
 static struct command_page given_page = {.cursor = "last", .limit = UINT64_MAX};

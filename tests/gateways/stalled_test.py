@@ -200,6 +200,17 @@ def test_a_kafka_group_that_has_never_committed_is_stalled_until_it_commits(node
         assert [value for _, value in series(node, "stalled", "fresh", "never")] == [0]
 
 
+def test_a_kafka_group_is_found_by_its_own_name(node: Node) -> None:
+    for topic, group, stored in ("plain", "tally", "tally"), ("odd", "a#b", "_b64-YSNi"):
+        with kafka_without_commits(node, topic, group):
+            for line in "group ls", f"group ls {topic}":
+                assert group in person(node, line)
+            assert "`adminctl group ls`" in script(node, f"group info {group}", 2).stderr
+            listing = script(node, f"group ls {group}", 3)
+            assert f"/#/groups?kafka={stored}" in listing.stderr, listing
+    assert "is a group" not in script(node, "group ls tall", 3).stderr
+
+
 def test_a_share_groups_member_that_holds_a_record_is_named(node: Node) -> None:
     worker = start(node, "shared", 2)
     worker.take(2)
