@@ -369,13 +369,21 @@ def a_user_gets_only_what_its_rights_allow(page: Browser, cluster: Cluster) -> N
     page.shows("Done up to offset")
     offers(page, "Pause…", "Seek…", "Delete…")
     assert "Pending messages" not in page.run("text()")
+    # The user must be quicker than the page, which closes its dialogs when it learns of new rights.
+    page.run("""void ((real) => window.fetch = async (url, ...rest) => {
+        const answer = await real(url, ...rest);
+        if (url.endsWith("/whoami")) await window.rightsMayArrive;
+        return answer;
+    })(window.fetch)""")
+    page.run("void (window.rightsMayArrive = new Promise((done) => window.letRightsIn = done))")
     page.click("Pause…")
     cluster.ctl("user", "set", "clerk", *rules[:2])
     assert until(lambda: not may_manage())
     page.click("Pause")
     page.shows("rule", within=".problem")
     assert logged(cluster, "request denied", "user=clerk", "verb=manage")
-    page.click("Cancel")
+    page.run("letRightsIn()")
+    page.wait("!$('dialog')")
     page.click("jobs")
     page.click("Log out")
     page.shows("Local user", within=".bar")

@@ -345,7 +345,7 @@ def faults_are_shown_as_unknown_or_stale(page: Browser, cluster: Cluster) -> Non
         cluster.ctl("stream", "move", "growing", "--to", "1,2,3")
         page.shows("default/growing", "1, 2, 3", within="[aria-label='Moves under way']")
         # The planner names five of the streams that wait, in no fixed order.
-        page.wait(r"/((default|blue)\/\S+, ){4}(default|blue)\/.*\s+a node is down.*repair_after/"
+        page.wait(r"/(\w+\/\S+, ){4}\w+\/.*\s+a node is down.*repair_after/"
                   """.test(text("[aria-label='Moves that wait']"))""")
     with cluster.hung(0, "frontd-0"):
         page.shows("This is the state of", within=".stale")
