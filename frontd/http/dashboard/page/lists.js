@@ -124,9 +124,10 @@ export function pushBadge(state) {
 export function groupList(signal, scope, search) {
   /** @type {Column<GroupItem>[]} */
   const all = [
-    { title: "Group", value: (row) => row.group,
+    { title: "Group", value: (row) => row.original_name ?? row.group,
       cell: (row) => described(
-        link(row.group, ["streams", row.stream, "groups", row.group], only(row.partition)),
+        link(row.original_name ?? row.group, ["streams", row.stream, "groups", row.group],
+          only(row.partition)),
         search || scope ? row.description : nameOf(row, row.stream)) },
     { title: "Stream", value: (row) => nameOf(row, row.stream),
       cell: (row) => described(link(nameOf(row, row.stream), ["streams", row.stream]),
@@ -144,7 +145,7 @@ export function groupList(signal, scope, search) {
   /** @type {GroupItem[]} */
   let rows = [];
   const show = () => table.show(rows.filter((row) =>
-    finds(search, `${row.stream}/${row.group}`, row.topic, row.amqp?.name)));
+    finds(search, `${row.stream}/${row.group}`, row.topic, row.amqp?.name, row.original_name)));
   search?.addEventListener("input", show);
   return live(signal, async () => {
     rows = await get([...scope?.names ?? [], "groups"],
