@@ -94,7 +94,7 @@ EXAMPLES  := $(patsubst examples/%.c,$(B)/examples/%,$(wildcard examples/*.c))
 
 .SECONDARY:
 .DELETE_ON_ERROR:
-.PHONY: all programs lib examples objects deps demo clean format fields help
+.PHONY: all programs lib examples objects deps demo clean format fields site help
 
 all: programs lib examples ## build everything but the tests
 programs: $(addprefix $(PROGRAM_DIR)/,$(PROGRAMS) $(call copier,$(SOURCES)))
@@ -234,11 +234,16 @@ clean: ## remove everything built
 format: ## let clang-format have its way
 	clang-format -i $$(git ls-files -co --exclude-standard '*.c' '*.h' '*.java' ':!tests/compat' ':!tests/lint/bad')
 
-fields: $(B)/bin/adminctl ## write the generated parts of the manual: fields and commands
+fields: $(B)/bin/adminctl ## write the generated parts of the manual: its lists of commands, settings, metrics and errors
 	@mkdir -p build
 	awk -f $(SETTINGS) docs/reference/fields.md > build/fields.md
 	$< help --markdown > build/commands.md
 	mv build/fields.md build/commands.md docs/reference/
+	python3 -B docs/make_lists.py $<
+
+site: ## build the manual as a website with search, in build/site
+	@sh tests/lib/deps.sh site
+	@python3 -B docs/make_site.py build/site $(MANUAL)
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16

@@ -2,9 +2,11 @@
 
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -409,6 +411,16 @@ def test_the_manual_lists_all_commands(node: Node) -> None:
     page = (HERE / "../../docs/reference/commands.md").read_text()
     assert page == node.adminctl("help", "--markdown"), "run `make fields`"
     assert "\nTables:\n  get " in node.adminctl("--help")
+
+
+def test_the_manual_lists_all_errors_reasons_metrics_and_settings(node: Node) -> None:
+    run(sys.executable, "-B", HERE / "../../docs/make_lists.py", node.program, "--check")
+    page = (HERE / "../../docs/reference/all-metrics.md").read_text()
+    addresses = [file.read_text().strip() for file in (node.dir / "run").glob("*.http")]
+    assert len(addresses) >= 6
+    for address in addresses:
+        text = run("curl", "-sf", "--noproxy", "*", f"http://{address}/metrics")
+        assert [name for name in re.findall(r"^# HELP (\w+)", text, re.M) if name not in page] == []
 
 
 if __name__ == "__main__":

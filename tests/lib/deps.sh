@@ -1,5 +1,5 @@
 #!/bin/sh
-# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|check-all|lint|deb|dist|qemu|packages|pods|caches|java|frameworks|bench
+# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|check-all|lint|deb|dist|qemu|packages|pods|caches|java|frameworks|bench|site
 # Root or sudo is needed only where a package is missing.
 set -eu
 packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libisal-dev libssl-dev libcurl4-openssl-dev libcjose-dev libjansson-dev libcrypt-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev zlib1g-dev libglib2.0-dev libyaml-dev tzdata"
@@ -24,12 +24,13 @@ packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev 
 pods) packages="podman curl iptables openssl python3 buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns conntrack containernetworking-plugins gcc libc6-dev kcat libnats-dev python3-pika python3-confluent-kafka python3-dev" ;;
 caches) packages="$packages $check redis-server memcached" ;;
 java) packages="default-jdk-headless maven" ;;
+site) packages="python3 mkdocs mkdocs-material python3-pymdownx" ;;
 frameworks)
     packages="$packages $check php-cli php-amqp php-symfony-messenger php-symfony-amqp-messenger php-symfony-event-dispatcher php-symfony-service-contracts"
     command -v npm > /dev/null || packages="$packages npm"
     ;;
 bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 kcat openssl python3 python3-kafka python3-confluent-kafka python3-pika" ;;
-*) echo "usage: deps.sh build|demo|sdk|check|check-all|lint|deb|dist|qemu|packages|pods|caches|java|frameworks|bench" >&2; exit 2 ;;
+*) echo "usage: deps.sh build|demo|sdk|check|check-all|lint|deb|dist|qemu|packages|pods|caches|java|frameworks|bench|site" >&2; exit 2 ;;
 esac
 # The folders that need packages from npm.
 purpose=${1:-build}
