@@ -158,6 +158,13 @@ def test_five_problems_are_three_clicks_from_the_overview(node: Node) -> None:
         close_the_amqp_consumer(page, node)
 
 
+def test_the_list_of_groups_shows_kafkas_own_name(node: Node) -> None:
+    with browser() as page, kafka_without_commits(node, "odd", "a#b"):
+        page.open(f"{site(node)}/#/groups?search=a%23b")
+        page.click("a#b")
+        page.wait("location.hash == '#/streams/odd/groups/_b64-YSNi'")
+
+
 def test_a_pushs_loss_links_to_the_push_and_trims_are_no_events(node: Node) -> None:
     def shows_a_gap() -> bool:
         publish(node, "brief")
