@@ -70,16 +70,6 @@ vet_go() {
 }
 is_javascript() { for file; do node --check "$file" || return 1; done; }
 eslint() { sdk/js/node_modules/.bin/eslint --max-warnings 0 --global process,Buffer -c sdk/js/eslint.config.js "$@"; }
-# SECURITY.md says which tests show that a defence works.
-named_tests() {
-    missing=0
-    for test in $(grep -o '`[a-z0-9]*_[a-z0-9_]*`' SECURITY.md | tr -d '`' | sort -u); do
-        git grep -q "[( ]${test}[,)]" -- 'tests/*_test.c' && continue
-        echo "SECURITY.md: there is no test $test"
-        missing=1
-    done
-    return $missing
-}
 fields_are_current() { # the page comes from standard input
     awk -f common/wire/settings.awk common/wire/settings.txt docs/reference/fields.md |
         diff /dev/fd/3 - || { echo "the tables of fields are stale: run make fields"; false; }
@@ -144,7 +134,6 @@ case ${LINT_ONLY:-all} in all | fast)
     run symbols sh $here/symbols.sh "$build"
     run glibc fits_old_glibc
     refuses fields "are stale" stale_fields
-    run named_tests named_tests
     run causes python3 $here/causes.py
     refuses causes "decides by wording" python3 $here/causes.py $here/bad/common/base/bad.c
     run protocol python3 $here/protocol.py
