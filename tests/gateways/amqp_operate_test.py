@@ -157,7 +157,7 @@ def test_the_manual_has_all_metrics_and_grafana_only_those(node: Node) -> None:
         return set(re.findall(r"railgun_amqp_\w+", text))
 
     real = names(node.adminctl("status", "--counters", "-o", "json"))
-    assert names((HERE / "../../docs/operate/monitor.md").read_text()) == real, real
+    assert names((HERE / "../../docs/reference/metrics.md").read_text()) == real, real
     assert set() < names((HERE / "../../monitoring/grafana.json").read_text()) <= real
 
 

@@ -68,7 +68,7 @@ def test_metrics_count_and_are_in_the_manual(node: Node) -> None:
         next(client)
         assert metrics(node)["kafka_group_members"] == 1 <= metrics(node)["kafka_connections"]
     wait_for(lambda: not any(v for name, v in metrics(node).items() if "total" not in name))
-    page = (HERE / "../../docs/operate/monitor.md").read_text()
+    page = (HERE / "../../docs/reference/metrics.md").read_text()
     assert [name for name in before if f"`railgun_{name}`" not in page] == []
 
 

@@ -8,6 +8,3 @@ small_nodes
 start 1
 fill orders
 adminctl cluster status --wait
-
-# finally
-prints log.txt tar -tf railgun-debug-*.tar.gz
