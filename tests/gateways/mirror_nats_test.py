@@ -49,11 +49,11 @@ def catch_up(old: Peer, new: Peer, stream: str) -> None:
 
 
 def test_a_program_continues_after_the_steps_of_the_manual(new: Node) -> None:
-    page = (HERE.parents[1] / "docs/use/jetstream.md").read_text()
+    page = (HERE.parents[1] / "docs/use/nats-migrate.md").read_text()
     (new.dir / "secret").write_text("user=mover\npassword=word\n")
     with nats_server() as old:
         page = page.replace("nats1:4222", old).replace("nats.secret", str(new.dir / "secret"))
-        first, *others = map(shlex.split, re.findall(r"(?m)^ +adminctl (mirror .*)$", page))
+        first, *others = map(shlex.split, re.findall(r"(?m)^adminctl (mirror .*)$", page))
         peers = Peer(old), Peer(new.address("nats"))
         new.javascript("mirror_nats.mjs", old, "before")
         streams = peers[0].api("STREAM.NAMES")["streams"]
