@@ -18,12 +18,12 @@ from kafka_wire_test import Client
 from mirror_kafka_test import attempt, mirror, records
 from real_kafka import ODD_PASSWORD, PASSWORD, QUICK_START, RealKafka, quoted
 
-PAGE = (HERE.parents[1] / "docs/use/kafka.md").read_text().replace("\\\n", "")
+PAGE = (HERE.parents[1] / "docs/use/kafka-migrate.md").read_text()
 kafka = RealKafka()
 
 
 def login_of_the_manual() -> str:
-    lines = "\n".join(re.findall(r"(?m)^ +(?:security|sasl|ssl)\.\S+=.*$", PAGE)[:5])
+    lines = "\n".join(re.findall(r"(?m)^(?:security|sasl|ssl)\.\S+=.*$", PAGE)[:5])
     lines = lines.replace("/etc/railgun/kafka-ca.pem", f"{kafka.dir}/ca.pem")
     return lines.replace("PASSWORD", PASSWORD)
 
@@ -49,7 +49,7 @@ def test_the_move_of_the_manual(node: Node) -> None:
     before = consume(old, 120)
 
     (node.dir / "secret").write_text(login_of_the_manual())
-    for command in re.findall(r"(?m)^ +adminctl (mirror .*)$", PAGE):
+    for command in re.findall(r"(?m)^adminctl (mirror .*)$", PAGE):
         words = command.replace("kafka1:9092", kafka.at["LOGIN"])
         said = attempt(node, *shlex.split(words.replace("kafka.properties", f"{node.dir}/secret")))
         assert said.startswith("0 "), (command, said)

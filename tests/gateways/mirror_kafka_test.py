@@ -47,14 +47,14 @@ def settings_of(node: Node, topic: str) -> dict[str, str]:
 
 
 def follow_the_manual(old: Node, new: Node) -> None:
-    page = (HERE.parents[1] / "docs/use/kafka.md").read_text()
+    page = (HERE.parents[1] / "docs/use/kafka-migrate.md").read_text()
     token = token_of(old, "user", "add", "mover", "--role", "read,consume")
     authority = new.dir / "ca.pem"
     authority.write_text(old.adminctl("cert", "ca"))
-    secret = "\ufeff" + "\r\n".join(re.findall(r"(?m)^ +(?:security|sasl|ssl)\.\S+=.*$", page)[:5])
+    secret = "\ufeff" + "\r\n".join(re.findall(r"(?m)^(?:security|sasl|ssl)\.\S+=.*$", page)[:5])
     secret = secret.replace("PASSWORD", token)
     (new.dir / "secret").write_text(secret.replace("/etc/railgun/kafka-ca.pem", str(authority)))
-    commands = re.findall(r"(?m)^ +adminctl (mirror .*)$", page.replace("\\\n", ""))
+    commands = re.findall(r"(?m)^adminctl (mirror .*)$", page)
     assert len(commands) == 5
     for command in commands:
         words = command.replace("kafka1:9092", old.address("kafka"))

@@ -16,7 +16,7 @@ SLACK_MS = 2 * HOUR_MS  # elections lose time, and limits are checked late
 
 def read_exceptions() -> dict[str, set[str]]:
     """Return what each kind of maintenance may change, from the table in the manual."""
-    page = (ROOT / "docs/use/guarantees.md").read_text()
+    page = (ROOT / "docs/reference/guarantees-details.md").read_text()
     section = page.split("\n## Maintenance\n")[1].split("\n## ")[0]
     exceptions: dict[str, set[str]] = {}
     for what, kinds in re.findall(r"^\| (.*?) \| (.*?) \|", section, re.M)[2:]:

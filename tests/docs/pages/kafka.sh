@@ -1,5 +1,3 @@
 # shellcheck shell=bash
-# kafka: these are settings of Kafka's topics, not keys of a daemon.
-
-# text: retention.ms
-# text: retention.bytes
+# kafka: the other machine is this one.
+# replace: node1.example.com -> localhost

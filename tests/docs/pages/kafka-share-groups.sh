@@ -1,0 +1,2 @@
+# shellcheck shell=bash
+# skip: kafka-configs.sh -> kafka
