@@ -55,7 +55,7 @@ def follow_the_manual(old: Node, new: Node) -> None:
     secret = secret.replace("PASSWORD", token)
     (new.dir / "secret").write_text(secret.replace("/etc/railgun/kafka-ca.pem", str(authority)))
     commands = re.findall(r"(?m)^adminctl (mirror .*)$", page)
-    assert len(commands) == 5
+    assert len(commands) == 6
     for command in commands:
         words = command.replace("kafka1:9092", old.address("kafka"))
         words = words.replace("kafka.properties", str(new.dir / "secret"))
