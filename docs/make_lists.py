@@ -1,4 +1,4 @@
-"""make_lists: writes the manual's lists of errors, health reasons, metrics and daemons' settings.
+"""make_lists: writes the manual's lists of errors, metrics and daemons' settings.
 
 Usage: make_lists.py ADMINCTL            writes the pages in docs/reference
        make_lists.py ADMINCTL --check    fails if a page is outdated
@@ -10,7 +10,6 @@ import subprocess
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
 ROOT = Path(__file__).resolve().parents[1]
 DAEMONS = "frontd", "logd", "raftd", "routerd", "tierd", "pushd"
@@ -24,34 +23,15 @@ def table(titles: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "".join(f"| {' | '.join(c.replace('|', r'&#124;') for c in line)} |\n" for line in lines)
 
 
-def explain(adminctl: str, *name: str) -> Any:
-    """Return the answer of `adminctl explain`."""
-    return json.loads(subprocess.check_output([adminctl, "explain", *name, "-o", "json"]))
-
-
 def errors(adminctl: str) -> str:
     rows = [
         (str(each["code"]), f"`{each['name']}`", each["meaning"], each["retry"], each["remedy"])
-        for each in explain(adminctl)
+        for each in json.loads(subprocess.check_output([adminctl, "explain", "-o", "json"]))
     ]
     return (
         "# Errors\n\nThe libraries, adminctl and the HTTP API report these errors. "
         "`adminctl explain CODE` prints one.\n\n"
         + table(("code", "name", "meaning", "retry?", "what to do"), rows)
-    )
-
-
-def health_reasons(adminctl: str) -> str:
-    source = (ROOT / "common/wire/reason_kinds.c").read_text()
-    rows = [
-        (f"`{name}`", "yes" if passes == "true" else "no", explain(adminctl, name)["remedy"])
-        for name, passes in re.findall(r'\{"(\w+)",\s+(true|false),', source)
-    ]
-    return (
-        "# Health reasons\n\n`adminctl cluster status` gives these reasons why a cluster is not "
-        "`ok`, with the node N and the\nstreams that are affected. Causes are listed before their "
-        "effects.\n[Recover](../operate/recover.md) has the procedures.\n\n"
-        + table(("reason", "normal for a moment after a start or a change?", "what to do"), rows)
     )
 
 
@@ -67,8 +47,9 @@ def metrics_in(source: str) -> Iterator[tuple[str, str]]:
 def metrics(_: str) -> str:
     text = (
         "# All metrics\n\n[Monitoring](../operate/monitor.md) says how to scrape these Prometheus "
-        "metrics, and which to watch.\nThe gateway is a frontd. The metrics of single streams and "
-        "groups are in logd's `/metrics/detailed`.\n"
+        "metrics, and\n[the main metrics](metrics.md) have a page of their own.\n"
+        "The gateway is a frontd. The metrics of single streams and groups are in logd's\n"
+        "`/metrics/detailed`.\n"
     )
     for folder in *DAEMONS, "common":
         files = sorted((ROOT / folder).rglob("*.c"))
@@ -109,8 +90,7 @@ def settings(_: str) -> str:
 
 
 def main(adminctl: str, *options: str) -> int:
-    pages = {"errors": errors, "health-reasons": health_reasons, "all-metrics": metrics,
-             "settings": settings}
+    pages = {"errors": errors, "all-metrics": metrics, "settings": settings}
     outdated = 0
     for name, make in pages.items():
         page = ROOT / f"docs/reference/{name}.md"

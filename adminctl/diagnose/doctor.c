@@ -1,4 +1,4 @@
-/* doctor: see the header. The thresholds are those of docs/operate/disk.md. */
+/* doctor: see the header. The thresholds are those of docs/reference/disk-details.md. */
 #include "adminctl/diagnose/doctor.h"
 
 #include <errno.h>

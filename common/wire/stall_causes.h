@@ -1,5 +1,5 @@
 /* stall_causes: the values of GroupStall.cause. They also appear in JSON and as a metric's label,
- * so they never change. docs/operate/monitor.md explains them. */
+ * so they never change. docs/operate/troubleshooting.md explains them. */
 #ifndef COMMON_WIRE_STALL_CAUSES_H
 #define COMMON_WIRE_STALL_CAUSES_H
 

@@ -1,6 +1,6 @@
 /* plan: decides which nodes have the replicas of each stream, and which of them leads. It reads no
  * clock, sends nothing and keeps no queue: the caller describes nodes and streams as they are now,
- * calls plan_decide, and proposes the changes. docs/operate/balance.md has the rules.
+ * calls plan_decide, and proposes the changes. docs/reference/balance-details.md has the rules.
  *
  * Nodes are named by their index in `nodes`. */
 #ifndef RAFTD_LEADER_PLAN_H

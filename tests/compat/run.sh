@@ -38,7 +38,7 @@ check_install() {
             $(pkg-config --cflags --libs railgun)
     report $? "an example against the installed library"
     manual=$prefix/share/doc/railgun
-    python3 -B tests/docs/snippets.py "$prefix" "$manual/README.md" "$manual"/docs/use/*.md
+    python3 -B tests/docs/snippets.py "$prefix" "$manual/README.md" "$manual"/docs/use/*.md "$manual"/docs/reference/*-details.md
     report $? "the C blocks of the manual compile, and the README's program works"
     python3 -B tests/lint/links.py "$manual"
     report $? "the links of the installed pages work"

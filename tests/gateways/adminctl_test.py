@@ -415,6 +415,9 @@ def test_the_manual_lists_all_commands(node: Node) -> None:
 
 def test_the_manual_lists_all_errors_reasons_metrics_and_settings(node: Node) -> None:
     run(sys.executable, "-B", HERE / "../../docs/make_lists.py", node.program, "--check")
+    reasons = re.findall(r'\{"(\w+)",', (HERE / "../../common/wire/reason_kinds.c").read_text())
+    page = (HERE / "../../docs/reference/health-reasons.md").read_text()
+    assert reasons and [name for name in reasons if f"`{name}`" not in page] == []
     page = (HERE / "../../docs/reference/all-metrics.md").read_text()
     addresses = [file.read_text().strip() for file in (node.dir / "run").glob("*.http")]
     assert len(addresses) >= 6

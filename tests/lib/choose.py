@@ -138,6 +138,7 @@ def pages(word: str) -> list[str]:
     """Return the pages at or below a path whose commands are run. The README counts as docs."""
     found = [Path("README.md"), *Path("docs/use").glob("*.md"), *Path("docs/operate").glob("*.md")]
     found += [Path(f"docs/reference/{name}.md") for name in ("adminctl", "fields", "limits")]
+    found += Path("docs/reference").glob("*-details.md")
     return sorted(str(page) for page in found if word == "docs" or page.is_relative_to(word))
 
 

@@ -15,7 +15,6 @@ LEVEL = re.compile(r"(?<!API )\blevels?\s+[2-9]\b|\bcluster('s)?\s+levels?\b", r
 VERSION = re.compile(r"(?<![\w.])0\.\d+\.\d+(?!\.?\d)")
 # Release notes have versions as headings, and a measurement names what was measured.
 ALLOWED = re.compile(r"^## [\d.]+$|<!-- make .*?<!-- end -->", re.M | re.S)
-GENERATED = "writes this page. -->\n"  # such a page quotes the programs' messages
 
 
 def old_versions() -> list[str]:
@@ -37,7 +36,6 @@ def main(names: list[str]) -> int:
     """Print what is wrong. Return 1 if anything is."""
     patterns = names or ["*.md", "docs/**/*.md", "sdk/*/README.md"]
     pages = {page for pattern in patterns for page in Path().glob(pattern)} - {UPGRADE}
-    pages = {page for page in pages if not page.read_text().endswith(GENERATED)}
     wrong = [problem for page in sorted(pages) for problem in problems(page)]
     for problem in wrong:
         print(problem)
