@@ -1,4 +1,4 @@
-/* erasure_places: see the header. docs/operate/erase.md lists the same places. */
+/* erasure_places: see the header. docs/reference/erase-details.md lists the same places. */
 #include "common/wire/erasure_places.h"
 
 #include "common/wire/client.pb-c.h"

@@ -35,8 +35,8 @@ static void on_error(rd_kafka_t *client, int error, const char *text, void *ud)
     if (error == RD_KAFKA_RESP_ERR__AUTHENTICATION && has_faulty_scram(client)) {
         (void) str_format(cause, TEXT_SIZE,
                           "check the password. Also, librdkafka %s cannot log in at Kafka 4 with "
-                          "SCRAM: install 2.6.1 or later (docs/operate/install.md), or use PLAIN "
-                          "or a client certificate. %s",
+                          "SCRAM: install 2.6.1 or later (docs/reference/install-details.md), or "
+                          "use PLAIN or a client certificate. %s",
                           rd_kafka_version_str(), text);
     } else if (error != RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) {
         (void) str_format(cause, TEXT_SIZE, "%s", text);

@@ -138,7 +138,8 @@ def pages(word: str) -> list[str]:
     """Return the pages at or below a path whose commands are run. The README counts as docs."""
     found = [Path("README.md"), *Path("docs/use").glob("*.md"), *Path("docs/operate").glob("*.md")]
     found += [Path(f"docs/reference/{name}.md") for name in ("adminctl", "fields", "limits")]
-    found += Path("docs/reference").glob("*-details.md")
+    details = Path("docs/reference").glob("*-details.md")
+    found += [page for page in details if "adminctl " in page.read_text()]
     return sorted(str(page) for page in found if word == "docs" or page.is_relative_to(word))
 
 

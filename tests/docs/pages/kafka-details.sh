@@ -1,0 +1,2 @@
+# text: retention.ms
+# text: retention.bytes
