@@ -20,6 +20,7 @@
 #include "frontd/kafka/core/producers.h"
 #include "frontd/kafka/core/refused.h"
 #include "frontd/kafka/core/replicas.h"
+#include "frontd/kafka/core/room.h"
 #include "frontd/kafka/admin/kafka_admin.h"
 #include "frontd/kafka/admin/private.h"
 #include "frontd/kafka/groups/mixed.h"
@@ -159,6 +160,11 @@ struct channel *session_find_channel(const struct session *session, uint32_t num
 {
     INVARIANT(session != NULL && number != 0);
     return NULL;
+}
+
+void kafka_room_note_members(const struct frontd *frontd, struct span path)
+{
+    INVARIANT(frontd != NULL && path.size != 0);
 }
 
 void pull_end_now(struct channel *channel)
