@@ -38,7 +38,7 @@ def errors(adminctl: str) -> str:
 def metrics_in(source: str) -> Iterator[tuple[str, str]]:
     """Yield each metric of a C file with its help, which follows its name or its constant."""
     for constant, name in re.findall(r'(?:(\w+)\[\] = )?"(railgun_\w+)"', source):
-        mention = rf"\(out, {constant}" if constant else f'"{name}"'
+        mention = rf"\(\s*out, {constant}" if constant else f'"{name}"'
         if found := re.search(rf'{mention}\s*,[^;"]*?{HELP}', source):
             text = "".join(json.loads(part) for part in re.findall(LITERAL, found[1]))
             yield name.replace("_us_", "_seconds_"), text

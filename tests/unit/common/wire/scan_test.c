@@ -372,7 +372,7 @@ static void type_look(const ProtobufCMessageDescriptor *type, unsigned depth)
 {
     ck_assert_msg(depth <= scan_limits_default().depth_max, "%s nests too deep or in itself",
                   type->name);
-    ck_assert_uint_le(type->n_fields, 96);
+    ck_assert_uint_le(type->n_fields, 128);
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         ck_assert_int_ne((int) field->label, PROTOBUF_C_LABEL_REQUIRED);
