@@ -68,8 +68,9 @@ static void check_settings(const char *text, const char *command)
         while (begin > text && (is_word(begin[-1]) || begin[-1] == '.')) {
             begin--;
         }
-        if (!islower((unsigned char) *begin) || (begin > text && strchr("?&", begin[-1]) != NULL)) {
-            /* PATH=VALUE, or a part of a URL */
+        if (!islower((unsigned char) *begin) ||
+            (begin > text && strchr("?&:", begin[-1]) != NULL)) {
+            /* PATH=VALUE, a part of a URL, or an identity such as claim:groups=ops */
             continue;
         }
         size_t size = (size_t) (at - begin) + 1;

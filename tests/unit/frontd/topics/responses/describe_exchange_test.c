@@ -54,6 +54,8 @@ static void expect_sums(const Railgun__ExchangeInfo *info, uint64_t frontds)
     ck_assert_uint_eq(info->dropped, 7 * frontds);
     ck_assert_uint_eq(info->queued, 3 * frontds);
     ck_assert_uint_eq(info->requests, 4 * frontds);
+    ck_assert_uint_eq(info->amqp_published, 6 * frontds);
+    ck_assert_uint_eq(info->amqp_unroutable, 2 * frontds);
     ck_assert_uint_eq(info->routerds, 2);
 }
 
@@ -116,6 +118,7 @@ TEST(describe_exchange_leaves_out_daemons_that_do_not_answer)
     fake_settle();
     Railgun__DescribeOk *ok = described(client, 9);
     expect_sums(ok->exchange, 2);
+    ck_assert_uint_eq(ok->exchange->silent_nodes, 1);
     ck_assert_uint_eq(ok->exchange->version, 0); /* the default exchange is not in the catalogue */
     ck_assert_uint_eq(ok->exchange->subscriptions, 0);
     SCAN_FREE(&ok);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/mem.h"
+#include "frontd/catalog/peers.h"
 #include "tests/lib/test.h"
 
 struct world world;
@@ -20,6 +21,8 @@ static void node_start(unsigned index)
     node->neighbours.node = index;
     node->routers.node = index;
     frontd->settings = &world.settings;
+    static struct peers no_peers;
+    frontd->peers = &no_peers;
     frontd->loop = &world.loop;
     frontd->bus = &node->bus;
     frontd->name = node->name;

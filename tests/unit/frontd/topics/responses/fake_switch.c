@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/pb.h"
+#include "frontd/topics/routes/traffic.h"
 #include "frontd/topics/switch/switch.h"
 
 /* --- exchanges, routes, the inlet --- */
@@ -32,6 +33,22 @@ void exchanges_unref(struct exchanges *self, struct exchange **reference)
     (void) self;
     (*reference)->references--;
     *reference = NULL;
+}
+
+struct traffic *exchanges_traffic(const struct exchanges *self)
+{
+    (void) self;
+    return NULL;
+}
+
+const struct traffic_counts *traffic_find(const struct traffic *self, struct span namespace_,
+                                          struct span exchange)
+{
+    static const struct traffic_counts counts = {.published = 6, .unroutable = 2};
+    (void) self;
+    (void) namespace_;
+    (void) exchange;
+    return &counts;
 }
 
 struct exchange *fake_exchange(void)
