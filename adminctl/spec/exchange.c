@@ -207,7 +207,7 @@ static int exchange_info(struct ctl *ctl)
     if (is_of_amqp) {
         result = put_destinations(ctl, out, answer->exchange);
     }
-    if (given_rates) {
+    if (before != NULL) {
         put_rates(out, before->exchange, answer->exchange, passed_ms);
     }
     if (result != 0) {

@@ -1,2 +1,3 @@
+# shellcheck shell=bash
 # text: retention.ms
 # text: retention.bytes
