@@ -101,15 +101,16 @@ static void expect_lines_of_each_metric_together(const struct node *node)
     for (const char *line = buf_text(&text); (end = strchr(line, '\n')) != NULL; line = end + 1) {
         if (strncmp(line, help, strlen(help)) == 0) {
             line += strlen(help);
-            (void) snprintf(name, sizeof(name), "%.*s{", (int) strcspn(line, " "), line);
+            (void) snprintf(name, sizeof(name), "%.*s", (int) strcspn(line, " "), line);
             metrics++;
         } else if (*line != '#' && *line != '\n') {
-            ck_assert_msg(strncmp(line, name, strlen(name)) == 0, "%.80s is below %s", line, name);
+            ck_assert_msg(span_is(span_make(line, strcspn(line, "{ ")), name), "%.80s is below %s",
+                          line, name);
             lines++;
         }
     }
-    ck_assert_uint_eq(metrics, 7);
-    ck_assert_uint_eq(lines, 3 * STREAMS); /* there are no groups */
+    ck_assert_uint_eq(metrics, 12);
+    ck_assert_uint_eq(lines, 3 * STREAMS + 1); /* no groups, and the count of those left out */
 }
 
 TEST_WITHIN(ten_thousand_streams_are_there_after_a_restart, 120)
