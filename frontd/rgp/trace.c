@@ -461,12 +461,14 @@ static void reply(struct trace *self, bool has_more)
     errand_reply(&self->errand, BODY(TRACE_OK), buf_span(&self->page));
 }
 
-/* The stream at the position, if its search has not ended. */
+/* The stream at the position, if its search has not ended. The position may come from the client's
+ * cursor, so the right to read is checked here. */
 static const struct catalog_stream *stream_to_search(const struct trace *self)
 {
     const struct catalog_stream *stream = catalog_find_stream(
         catalog_of(self), self->errand.session->namespace_, buf_span(&self->name));
-    return stream != NULL && stream->log_group == self->log_group ? stream : NULL;
+    bool is_open = stream != NULL && stream->log_group == self->log_group;
+    return is_open && may(self, ACCESS_SUB, span_of("")) ? stream : NULL;
 }
 
 static void search(struct errand *errand)

@@ -226,6 +226,12 @@ def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:
                                  capture_output=True, check=False)
         assert refused.returncode == 6
     assert trace(node, "k-77", "--namespace", "other") == []
+    log_group = json.loads(node.adminctl("stream", "info", "secret", "-o", "json"))["log_group"]
+    token = user["RAILGUN_SERVER"].removeprefix("railgun://").partition("@")[0]
+    port = (node.dir / "run/frontd-0.port").read_text().split()[0]
+    url = f"http://127.0.0.1:{port}/v1/trace?value=k-77&cursor=0/{log_group}/0/secret"
+    page = run("curl", "-sf", "--noproxy", "*", "-H", f"Authorization: Bearer {token}", url)
+    assert "secret" not in page, "a made-up cursor must not show that a hidden stream exists"
 
 
 def test_wrong_searches_are_refused(node: Node) -> None:
