@@ -215,7 +215,7 @@ static void put_keys(struct span pem, struct buf *out)
 static const char OTHER_FILE[] = "choose another file with --ca-file";
 
 /* Accept a file that exists if it has the cluster's authorities. The cluster signs their
- * certificates anew for each answer, so only the keys are compared. If the user has named the file,
+ * certificates again for each answer, so only the keys are compared. If the user has named the file,
  * it may have another authority: that of the company's certificate. Returns 0 or an exit code. */
 static int check_existing(const char *path, bool is_named, struct span authorities)
 {

@@ -64,9 +64,9 @@ struct trace {
     struct buf name;    /* of the stream; empty: before the first one */
     uint64_t log_group; /* of that stream; 0: its search has ended */
     uint64_t offset;    /* 0: its search has not begun */
-    uint64_t timeouts;  /* streams that the whole search has waited for in vain */
+    uint64_t timeouts;  /* streams whose read has timed out, in all pages */
 
-    struct dedup_ok_view known_id; /* its numbers, while the record of the ID is looked for */
+    struct dedup_ok_view known_id; /* the offset and time of the sought message ID */
     struct hit hits[HITS_MAX];
     size_t hit_count;
     struct group_answers *groups;
@@ -205,7 +205,7 @@ static void take_pending(struct errand *errand)
     errand_then(errand, take_dead_letters);
 }
 
-/* `stored` is NULL for a Kafka group that has members, but no committed offset in this partition. */
+/* `stored` is NULL for a Kafka group that has members, but no commit in this partition. */
 static void ask_group(struct trace *self, const struct catalog_stream *stream, struct span name,
                       const struct catalog_group *stored)
 {
@@ -495,7 +495,11 @@ static void search(struct errand *errand)
         errand_then(errand, search);
         return;
     }
-    (self->offset == AT_IDS ? ask_id : ask_page)(self, stream);
+    if (self->offset == AT_IDS) {
+        ask_id(self, stream);
+    } else {
+        ask_page(self, stream);
+    }
 }
 
 /* --- the request --- */

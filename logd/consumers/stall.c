@@ -73,7 +73,7 @@ static uint64_t kept_from(const struct groups *self, uint64_t at)
                            max_u64(at, stream_first_offset(self->stream)));
 }
 
-/* Search one page from watch->searched on. With `hosted`, the summaries of keys may let it skip many
+/* Search one page from watch->searched on. With `hosted`, the summaries of keys can rule out many
  * records. Returns false if the records cannot be read now. */
 static bool search_page(const struct groups *self, struct hosted *hosted, struct stall_watch *watch,
                         const struct key_filter *filter, uint64_t end)
