@@ -83,11 +83,15 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
     group_breaker_note(&deaths->breaker, &self->state.limits.dlq, self->now_ms, count, count);
 }
 
+bool deaths_have_stream(const struct group *self)
+{
+    return self->state.limits.dlq.is_on || self->deaths.expects_stream;
+}
+
 void deaths_die(struct group *self, uint64_t first, uint64_t last, uint32_t reason)
 {
-    const struct group_limits *limits = &self->state.limits;
-    if (group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ) && !limits->dlq.is_on &&
-        !self->deaths.expects_stream && reason != RAILGUN__DEAD__REASON__NONE) {
+    if (group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ) && !deaths_have_stream(self) &&
+        reason != RAILGUN__DEAD__REASON__NONE) {
         self->deaths.discarded += range_length(first, last);
         group_count_as_acked(self, first, last);
         group_head_moved(self);

@@ -43,8 +43,8 @@ void group_blame(struct group *self, struct span error, struct span consumer);
 uint64_t group_dying_count(const struct group *self);
 /* The lowest of those; 0: there is none. */
 uint64_t group_dying_lowest(const struct group *self);
-/* Does the newest configuration have a dead-letter stream? Then a share group discards nothing,
- * even before that configuration is applied. */
+/* Does the newest configuration have a dead-letter stream? Then the group accepts rejections, and
+ * a share group discards nothing, even before that configuration is applied. */
 void group_expect_dead_letters(struct group *self, bool has_stream);
 /* How many messages has a share group discarded since the last call? */
 uint64_t group_take_discarded(struct group *self);
@@ -86,6 +86,8 @@ void deaths_acked(struct group *self, uint64_t first, uint64_t last);
 /* Append changes up to `size_max`, at least one if there is any. Returns the bytes appended. */
 size_t deaths_encode(const struct group *self, struct buf *out, size_t size_max);
 void deaths_proposed(struct group *self, size_t bytes, bool has_seek);
+/* Does the group have a dead-letter stream, also in a configuration that is not applied yet? */
+bool deaths_have_stream(const struct group *self);
 /* Must the group wait for the dead-letter stream? */
 bool deaths_hold_up(const struct group *self);
 /* The messages [first, last] come back from a member, with `more` failures that are not counted
