@@ -41,14 +41,14 @@ static void put_connection(struct output *out, const Railgun__FrontdConnections 
     output_end(out);
 }
 
-/* The server asks only the nodes that it can reach, so name the other nodes. */
-static void note_missing_nodes(struct ctl *ctl, const Railgun__DescribeOk *answer)
+/* Fail if the answer lacks a node. The server asks only the nodes that it can reach. */
+static int refuse_missing_nodes(struct ctl *ctl, const Railgun__DescribeOk *answer)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, status);
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
-    if (ASK_QUIETLY(ctl, &request, &status, NULL) != 0) {
-        ctl_note("the list may lack nodes, because the cluster's status is unknown");
-        return;
+    int result = ASK(ctl, &request, "check that the list has all nodes", &status);
+    if (result != 0) {
+        return result;
     }
     for (size_t i = 0; i < status->n_nodes; i++) {
         bool is_listed = false;
@@ -56,11 +56,13 @@ static void note_missing_nodes(struct ctl *ctl, const Railgun__DescribeOk *answe
             is_listed |= answer->frontds[j]->node == status->nodes[i]->node;
         }
         if (!is_listed) {
-            ctl_note("the connections of node %" PRIu32 " are unknown, because the node cannot be "
-                     "reached: see `adminctl cluster status`",
-                     status->nodes[i]->node);
+            result = ctl_refuse(ERR_TIMEOUT,
+                                "the connections of node %" PRIu32 " are unknown, because the node "
+                                "cannot be reached: see `adminctl cluster status`",
+                                status->nodes[i]->node);
         }
     }
+    return result;
 }
 
 static int connection_ls(struct ctl *ctl)
@@ -97,7 +99,7 @@ static int connection_ls(struct ctl *ctl)
                          "in/s=bytes_in_per_s out/s=bytes_out_per_s unsent:? client");
     }
     int printed = report_end(&out);
-    note_missing_nodes(ctl, answer);
+    result = result != 0 ? result : refuse_missing_nodes(ctl, answer);
     if (result == 0 && shown < count) {
         result = ctl_refuse(ERR_IO,
                             "only %" PRIu64 " of %" PRIu64
@@ -126,7 +128,7 @@ const struct command connection_commands[] = {
     {.usage = "adminctl connection VERB ...", .summary = "list the connected clients; close one"},
     {.usage = "adminctl connection ls [TEXT] [--all]",
      .summary = "list the clients of all nodes and protocols",
-     .help = "List the clients of all nodes that can be reached, with their tokens, and their "
+     .help = "List the clients of all nodes, with their tokens, and their "
              "bytes per second in the last 5 to 10 s. With TEXT: only those that have it in their "
              "user, identity, namespace, address, protocol or name, or as their ID or token ID. "
              "Needs the role operator.",

@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <string.h>
 
+#include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/gateways/amqp_show.h"
 #include "common/gateways/exchange_show.h"
@@ -214,13 +215,16 @@ static int exchange_info(struct ctl *ctl)
         output_discard(&out);
         return result;
     }
-    uint32_t silent = answer->exchange->silent_nodes;
-    if (silent != 0) {
-        ctl_note("warning: the counts of %" PRIu32 " %s are missing, so the sums may be too low",
-                 silent, silent == 1 ? "node" : "nodes");
-    }
     listing_set_form(ctl, is_of_amqp ? AMQP_FORM : NATIVE_FORM);
-    return report_end(&out);
+    result = report_end(&out);
+    uint32_t silent = answer->exchange->silent_nodes;
+    if (silent == 0) {
+        return result;
+    }
+    return ctl_refuse(ERR_TIMEOUT,
+                      "the counts of %" PRIu32 " %s are missing, so the sums may be too low: see "
+                      "`adminctl cluster status`",
+                      silent, silent == 1 ? "node" : "nodes");
 }
 
 static int exchange_delete(struct ctl *ctl)

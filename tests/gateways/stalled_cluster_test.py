@@ -20,9 +20,10 @@ def stalled_series(node: Node) -> list[str]:
     return re.findall(r"^railgun_group_stalled{.*", text, re.M)
 
 
-def notes(node: Node) -> str:
-    command = node.command("connection", "ls")
-    return subprocess.run(command, capture_output=True, text=True, check=False).stderr
+def complaint(node: Node, *words: str) -> str:
+    said = subprocess.run(node.command(*words), capture_output=True, text=True, check=False)
+    assert said.returncode == (5 if said.stderr else 0), said
+    return said.stderr
 
 
 def test_each_node_shows_the_leaders_verdict(cluster: Cluster) -> None:
@@ -35,12 +36,14 @@ def test_each_node_shows_the_leaders_verdict(cluster: Cluster) -> None:
     reports = [stalled_series(node) for node in nodes]
     wanted = ['railgun_group_stalled{stream="orders",group="work",cause="no_member"} 1']
     assert sorted(reports) == [[], [], wanted], reports
-    wait_for(lambda: notes(nodes[0]) == "")
+    wait_for(lambda: complaint(nodes[0], "connection", "ls") + complaint(nodes[0], "es", "info") == "")
     leader = reports.index(wanted)
     with cluster.kill(leader):
         others = [node for node in nodes if node is not nodes[leader]]
         wait_for(lambda: wanted in map(stalled_series, others))
-        wait_for(lambda: f"connections of node {leader + 1} are unknown" in notes(others[0]))
+        unknown = f"connections of node {leader + 1} are unknown"
+        wait_for(lambda: unknown in complaint(others[0], "connection", "ls"))
+        assert "counts of 1 node are missing" in complaint(others[0], "es", "info")
 
 
 if __name__ == "__main__" and enter_network():

@@ -107,7 +107,7 @@ TEST_WITHIN(the_newest_catalogue_is_kept_also_after_an_interrupted_recovery, 240
     cluster_open(self, 4);
     start_some(self, 4);
     cluster_down(self, 3);
-    SHELL(self, 2, "$A es ensure last && $A es info last");
+    SHELL(self, 2, "$A es ensure last && $A es ls | grep last");
     for (int i = 0; i < 3; i++) {
         cluster_crash(self, i);
     }
@@ -117,7 +117,7 @@ TEST_WITHIN(the_newest_catalogue_is_kept_also_after_an_interrupted_recovery, 240
     ck_assert(WAIT_FOR(
         CLUSTER_CTL(self, 3, "cluster", "recover", "--lost", "1,2", "--dry-run") == 0, LONG));
     SHELL(self, 3, "$A cluster recover --lost 1,2 --accept-loss | grep 'catalogue_of_node  *3'");
-    ck_assert(WAIT_FOR(CLUSTER_CTL(self, 3, "es", "info", "last") == 0, LONG));
+    ck_assert(WAIT_FOR(CLUSTER_CTL(self, 3, "es", "ls") == 0 && cluster_said(self, "last"), LONG));
 
     /* The lost nodes return with their old majority, and change nothing here. */
     cluster_begin(self, 0, NULL);

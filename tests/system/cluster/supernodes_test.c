@@ -138,7 +138,7 @@ TEST_WITHIN(an_ordinary_node_leaves_a_bad_supernode_and_takes_a_voters_place, 24
     SOON(self, 0, /* the command fails if node 2 is only cut off */
          "$A user delete bob --yes bob || true; $A user ls >$D/users && ! grep bob $D/users");
     SHELL(self, 3, "! $A -s file:$D/bob auth whoami");
-    SOON(self, 3, "$A es ensure topics 2>&1 | (! grep 'node.* 4') && $A es info topics");
+    SOON(self, 3, "$A es ensure topics 2>&1 | (! grep 'node.* 4') && $A es ls | grep topics");
 
     SHELL(self, 0, "$A cluster set repair_after=1s");
     wait_for_voters(self, 0, "1 3 4");
@@ -151,7 +151,7 @@ TEST_WITHIN(an_ordinary_node_leaves_a_bad_supernode_and_takes_a_voters_place, 24
     }
     cluster_crash(self, 0);
     /* node 2 has missed its removal from the group, and the new voter is needed now */
-    SOON(self, 1, "$A es ensure later && $A es info later");
+    SOON(self, 1, "$A es ensure later && $A es ls | grep later");
 }
 
 TEST_WITHIN(changes_go_through_a_supernode_while_the_link_to_the_leader_is_cut, 240)
@@ -169,7 +169,7 @@ TEST_WITHIN(changes_go_through_a_supernode_while_the_link_to_the_leader_is_cut, 
     int leader = buf_text(&self->said.out)[0] - '1';
     ck_assert(leader >= 0 && leader < 3);
     links_part(self, 3, leader, true);
-    SOON(self, 3, "$A es ensure topics && $A es info topics");
+    SOON(self, 3, "$A es ensure topics && $A es ls | grep topics");
     SHELL(self, 3, "$A stream ensure orders && $A group ensure orders work");
     SHELL(self, 3, "$A user add ann --role consume && $A user delete ann --yes ann");
 }
@@ -213,6 +213,6 @@ TEST_WITHIN(the_catalogue_is_recovered_from_ordinary_nodes, 240)
     cluster_begin(self, 4, NULL);
     SOON(self, 3, "$A cluster recover --lost 1,2,3 --dry-run");
     SHELL(self, 3, "$A cluster recover --lost 1,2,3 --accept-loss");
-    SOON(self, 3, "$A es info last");
+    SOON(self, 3, "$A es ls | grep last");
     SHELL(self, 3, "$A cluster resume && $A es ensure after");
 }

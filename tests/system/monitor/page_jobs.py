@@ -196,7 +196,9 @@ def watching_topics_does_not_delay_a_request(page: Browser, cluster: Cluster) ->
 
 def an_exchange_says_when_a_nodes_counts_are_missing(page: Browser, cluster: Cluster) -> None:
     def silent_nodes() -> int:
-        return int(ask(cluster, "es", "info").get("silent_nodes", 0))
+        command = cluster.command(1, "-o", "json", "es", "info")
+        said = subprocess.run(command, capture_output=True, text=True, check=False)
+        return int(json.loads(said.stdout).get("silent_nodes", 0))
 
     page.open(f"{cluster.url}/#/exchanges/(default)")
     page.shows("Topics that are not stored")
@@ -204,8 +206,8 @@ def an_exchange_says_when_a_nodes_counts_are_missing(page: Browser, cluster: Clu
     with cluster.hung(2, "frontd-0"):
         page.shows("The counts of 1 node are missing")
         command = cluster.command(1, "es", "info")
-        said = subprocess.run(command, capture_output=True, text=True, check=True)
-        assert "the counts of 1 node are missing" in said.stderr, said
+        said = subprocess.run(command, capture_output=True, text=True, check=False)
+        assert said.returncode == 5 and "the counts of 1 node are missing" in said.stderr, said
         assert silent_nodes() == 1
     page.wait("!text().includes('are missing')")
 
