@@ -280,9 +280,12 @@ static int scan_pages(struct scan *self, struct pick *pick, uint64_t *ret_corrup
             continue;
         }
         uint64_t end = min_u64(selection_read_end(self->chosen, self->offset), self->end);
-        error = read_rate_scan(self->stream, self->offset,
-                               (uint32_t) min_u64(end - self->offset, UINT32_MAX), STEP_BYTES,
-                               &page, ret_corrupt_last);
+        struct stream_ask ask = {.offset = self->offset,
+                                 .records_max = (uint32_t) min_u64(end - self->offset, UINT32_MAX),
+                                 .bytes_max = STEP_BYTES,
+                                 .is_scan = true,
+                                 .is_search = self->sought != NULL};
+        error = read_rate_read_as(self->stream, ask, &page, ret_corrupt_last);
         if (error != 0) {
             return error;
         }

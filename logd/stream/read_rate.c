@@ -13,6 +13,8 @@ enum {
     EARNED_BYTES_MAX = 8 << 20,
     TURN_BYTES_MAX = 4 << 20, /* with what streams have earned */
     SAVED_MS = 20,            /* readers may make up for a pause of this length */
+    REST_TIMES = 4, /* beside busy publishers, searches rest so much longer than they read */
+    REST_MS_MAX = 100,
 };
 
 struct account {
@@ -27,6 +29,9 @@ struct read_rate {
     bool is_page_owed;   /* to the groups of `turn` */
     bool is_lending;
     struct wheel_timer timer;
+    struct list resting; /* streams with searches that wait for `rest_timer` */
+    struct wheel_timer rest_timer;
+    uint64_t rest_owed_us; /* by searches; they rest when it has grown to a millisecond */
     struct read_limit limit;
     uint64_t writers_until_ms;
     uint64_t filled_ms;
@@ -45,15 +50,24 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     (void) ud;
 }
 
+static void on_rested(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    struct read_rate *self = ud;
+    list_move_all(&self->waiting, &self->resting);
+}
+
 struct read_rate *read_rate_new(struct logd *logd)
 {
     struct read_rate *self = OWNER_NEW(logd->owner, struct read_rate);
     self->logd = logd;
     list_init(&self->waiting);
+    list_init(&self->resting);
     read_limit_init(&self->limit);
     self->slowed = metrics_counter(logd->options.metrics, "railgun_reads_slowed_total",
                                    "Times that reads of older records waited for publishers.");
     owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->rest_timer, on_rested, self);
     return self;
 }
 
@@ -123,6 +137,18 @@ static void count_page(struct read_rate *self, const struct stream *stream, uint
     read_limit_note_read(&self->limit, bytes - earned);
 }
 
+/* A publish that arrives during a read waits for the read's end. So searches leave the loop idle
+ * for most of the time, although the limit would allow more. */
+static void count_search(struct read_rate *self, uint64_t took_us)
+{
+    self->rest_owed_us = self->limit.is_busy ? self->rest_owed_us + REST_TIMES * took_us : 0;
+    if (self->rest_owed_us >= 1000) {
+        loop_timer_start(self->logd->loop, &self->rest_timer,
+                         min_u64(self->rest_owed_us / 1000, REST_MS_MAX));
+        self->rest_owed_us = 0;
+    }
+}
+
 static int read_older(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
                       uint64_t *ret_corrupt_last)
 {
@@ -150,6 +176,10 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     if (!has_writers(self)) {
         return read_older(stream, ask, ret_page, ret_corrupt_last);
     }
+    if (ask.is_search && wheel_timer_is_running(&self->rest_timer)) {
+        list_push_once(&self->resting, &stream->read_rate_link);
+        return ERR_AGAIN;
+    }
     if (!may_read(self, stream)) {
         *self->slowed += self->left <= 0 && !list_is_linked(&stream->read_rate_link);
         list_push_once(&self->waiting, &stream->read_rate_link);
@@ -163,7 +193,11 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     }
     uint64_t began_us = timesource_monotonic_us(timesource_system());
     int error = read_older(stream, ask, ret_page, ret_corrupt_last);
-    self->turn_us += timesource_monotonic_us(timesource_system()) - began_us;
+    uint64_t took_us = timesource_monotonic_us(timesource_system()) - began_us;
+    self->turn_us += took_us;
+    if (ask.is_search) {
+        count_search(self, took_us);
+    }
     if (error == 0) {
         count_page(self, stream, ret_page->batch.bytes.size);
     }
