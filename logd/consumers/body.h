@@ -17,6 +17,7 @@
 #include "logd/base/retry.h"
 #include "logd/consumers/agenda.h"
 #include "logd/consumers/finished.h"
+#include "logd/consumers/first_match.h"
 #include "logd/group/ack_result.h"
 #include "logd/consumers/memory_groups.h"
 #include "logd/base/events.h"
@@ -212,6 +213,7 @@ struct groups {
     struct inactive inactive;
     struct txns txns;
     struct news news;
+    struct match_searches searches;
     struct queue *queue;        /* NULL: it has none with a position */
     struct hash64 *unused;      /* see unused.c; NULL: none */
     struct hash64 *uncommitted; /* by ID: struct uncommitted; NULL: there was none yet */

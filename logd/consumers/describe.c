@@ -96,7 +96,7 @@ uint64_t groups_oldest_ts_us(struct stream *stream, struct hosted *hosted, uint6
 }
 
 /* Append a GroupStall as the field `number`. `hosted` is NULL for a group without a position. */
-static void append_stall(const struct groups *self, uint64_t group_id, struct hosted *hosted,
+static void append_stall(struct groups *self, uint64_t group_id, struct hosted *hosted,
                          uint64_t lag, uint32_t number, struct buf *out)
 {
     struct stall stall = hosted != NULL ? stall_of(hosted, lag) : stall_of_unused(self, group_id);
@@ -108,7 +108,7 @@ static bool is_of_kafka(const struct hosted *hosted)
     return hosted != NULL && group_note_view(group_note(hosted->group)).has_text;
 }
 
-void groups_append_counts(const struct groups *self, uint64_t group_id, bool with_details,
+void groups_append_counts(struct groups *self, uint64_t group_id, bool with_details,
                           struct buf *item)
 {
     struct hosted *hosted = groups_find(self, group_id);
@@ -160,7 +160,7 @@ static uint64_t floor_of_matches(const struct groups *self, uint64_t group_id,
                                                      : numbers->floor;
 }
 
-static struct groups_item item_of(const struct groups *self, uint64_t group_id)
+static struct groups_item item_of(struct groups *self, uint64_t group_id)
 {
     struct hosted *hosted = groups_find(self, group_id);
     struct groups_item item = {.lag = unused_lag(self), .is_of_kafka = is_of_kafka(hosted)};
@@ -193,7 +193,7 @@ static bool is_uncommitted(const struct groups *self, const struct uncommitted *
     return all->id == 0 && uncommitted_find(self, group->id) != NULL && stream_leads(self->stream);
 }
 
-void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
+void groups_list(struct groups *self, groups_list_fn *visit, void *ud)
 {
     struct known_group *all = groups_known(self);
     for (const struct known_group *group = all; group->id != 0; group++) {

@@ -347,6 +347,7 @@ uint64_t groups_flush(struct groups *self, uint64_t now_ms)
     again = min_u64(again, groups_start_unused(self));
     again = min_u64(again, groups_drain_turn(self, groups_now_ms(self)));
     again = min_u64(again, groups_lease_turn(self));
+    again = min_u64(again, first_match_turn(self));
     again = min_u64(again, memory_groups_turn(self, now_ms));
     again = min_u64(again, groups_configure_turn(self, now_ms));
     if (!drops_propose(self)) {

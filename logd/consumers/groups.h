@@ -83,7 +83,7 @@ bool groups_matched_upto(const struct groups *self, uint64_t *offset);
 bool groups_apply_filters(struct groups *self, bool is_to_end);
 size_t groups_count(const struct groups *self);
 /* Append lag, messages in flight and members of a group, as fields of a ListItem. */
-void groups_append_counts(const struct groups *self, uint64_t group_id, bool with_details,
+void groups_append_counts(struct groups *self, uint64_t group_id, bool with_details,
                           struct buf *item);
 
 /* --- replicated state --- */
@@ -193,7 +193,7 @@ struct groups_item {
     const char *stall_cause; /* as in GroupStall; NULL: the group is not stalled */
 };
 typedef void groups_list_fn(void *ud, struct span name, const struct groups_item *item);
-void groups_list(const struct groups *self, groups_list_fn *visit, void *ud);
+void groups_list(struct groups *self, groups_list_fn *visit, void *ud);
 
 /* --- one consumer --- */
 struct member;

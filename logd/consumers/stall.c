@@ -1,5 +1,5 @@
 /* stall: see the header. Must never call a group stalled whose messages only wait for their due
- * time, or do not match its filter. Reads at most a few pages for each question. */
+ * time, or do not match its filter. */
 #include "logd/consumers/stall.h"
 
 #include "common/wire/stall_causes.h"
@@ -7,15 +7,8 @@
 #include "logd/consumers/push_report.h"
 #include "logd/consumers/uncommitted.h"
 #include "logd/stream/lead.h"
-#include "logd/stream/pick.h"
-#include "logd/stream/removal.h"
 
-enum {
-    SEARCH_PAGES = 8, /* that one question may compare with a filter */
-    SEARCH_RECORDS = 4096,
-    SEARCH_BYTES = 64 << 10,
-    REPEATED_FAILURES = 2, /* after so many failures, a message counts as being retried */
-};
+enum { REPEATED_FAILURES = 2 }; /* after so many failures, a message counts as being retried */
 
 /* --- progress --- */
 
@@ -64,69 +57,6 @@ static uint64_t passed_ms(const struct groups *self, uint64_t at_ms)
 {
     uint64_t now_ms = groups_now_ms(self);
     return now_ms - min_u64(now_ms, max_u64(at_ms, self->leads_since_ms));
-}
-
-/* The first offset from `at` on that has a record. */
-static uint64_t kept_from(const struct groups *self, uint64_t at)
-{
-    return offset_set_skip(removal_hidden(self->stream),
-                           max_u64(at, stream_first_offset(self->stream)));
-}
-
-/* Search one page from watch->searched on. With `hosted`, the summaries of keys can rule out many
- * records. Returns false if the records cannot be read now. */
-static bool search_page(const struct groups *self, struct hosted *hosted, struct stall_watch *watch,
-                        const struct key_filter *filter, uint64_t end)
-{
-    struct stream_page page = {0};
-    uint64_t at = watch->searched;
-    uint64_t unread_last = 0;
-    int error =
-        hosted != NULL
-            ? groups_read(hosted->groups, hosted, at, end - 1, SEARCH_BYTES, &page, &unread_last)
-            : stream_read(self->stream, at, SEARCH_RECORDS, SEARCH_BYTES, &page, &unread_last);
-    if (error == ERR_REMOVED || error == ERR_CORRUPT) {
-        watch->searched = unread_last + 1;
-        return true;
-    }
-    struct page_walk walk = page_walk_begin(&page);
-    while (error == 0 && !watch->is_found && page_walk_next(&walk) && walk.offset < end) {
-        watch->is_found = key_filter_matches(filter, walk.key);
-        watch->searched = walk.offset + !watch->is_found;
-    }
-    stream_page_release(&page);
-    return error == 0;
-}
-
-/* Return the first record from `at` on that the filter matches; 0: none was found so far. The next
- * call continues the search. */
-static uint64_t find_match(const struct groups *self, struct hosted *hosted,
-                           struct stall_watch *watch, const struct key_filter *filter, uint64_t at)
-{
-    uint64_t end = stream_stable_offset(self->stream);
-    for (unsigned i = 0; i < SEARCH_PAGES; i++) {
-        uint64_t next = kept_from(self, max_u64(at, watch->searched));
-        watch->is_found &= next == watch->searched;
-        watch->searched = next;
-        if (watch->is_found || next >= end || !search_page(self, hosted, watch, filter, end)) {
-            break;
-        }
-    }
-    return watch->is_found ? watch->searched : 0;
-}
-
-/* Return the first record from `at` on that a group with these settings wants; 0: there is none. */
-static uint64_t first_wanted(const struct groups *self, struct hosted *hosted,
-                             struct stall_watch *watch, struct span spec,
-                             const struct key_filter *filter, uint64_t at)
-{
-    if (filter == NULL) {
-        return kept_from(self, at) < stream_stable_offset(self->stream) ? kept_from(self, at) : 0;
-    }
-    uint64_t hash = hash_bytes(spec, 0);
-    watch->searched = hash == watch->filter_hash ? watch->searched : 0;
-    watch->filter_hash = hash;
-    return find_match(self, hosted, watch, filter, at);
 }
 
 /* How long has the record waited during the group's last `idle_ms` without progress? If its time
@@ -215,14 +145,12 @@ static const struct member *find_idler(const struct hosted *hosted, bool *ret_ha
 /* Return the oldest message that could be delivered now; 0: there is none. */
 static uint64_t first_waiting(struct hosted *hosted, const struct group_numbers *numbers)
 {
-    const struct groups *self = hosted->groups;
-    const struct group_state *state = group_replicated(hosted->group);
+    struct groups *self = hosted->groups;
     bool is_due = numbers->next_due_ms != 0 && numbers->next_due_ms <= stream_wait_ms(self->stream);
     if (numbers->ready != 0 || is_due) {
-        return kept_from(self, numbers->floor + 1);
+        return groups_kept_from(self, numbers->floor + 1);
     }
-    return first_wanted(self, hosted, &hosted->watch, buf_span(&state->spec), state->filter,
-                        numbers->cursor);
+    return first_match_find(self, group_replicated(hosted->group)->id);
 }
 
 /* Why does nobody get the waiting messages? Leaves the cause NULL if a member asks for them: then
@@ -244,7 +172,8 @@ static struct stall judge_idle(struct hosted *hosted, const struct group_numbers
 {
     const struct groups *self = hosted->groups;
     struct stall stall = {.for_ms = idle_ms};
-    uint64_t oldest = held.member != NULL ? held.offset : kept_from(self, numbers->floor + 1);
+    uint64_t oldest =
+        held.member != NULL ? held.offset : groups_kept_from(self, numbers->floor + 1);
     bool is_paused = group_is_paused(hosted->group);
     bool has_begun = numbers->in_flight + numbers->ready + numbers->delayed != 0;
     if (has_begun && (is_paused || is_retried(hosted, oldest, held.member != NULL))) {
@@ -314,13 +243,14 @@ struct stall stall_of(struct hosted *hosted, uint64_t lag)
         return if_long(self, judge_idle(hosted, &numbers, held, idle_ms));
     }
     /* Other messages are finished, so only the oldest one can be stuck. */
-    held.cause = held.offset == kept_from(self, numbers.floor + 1) ? STALL_MEMBER_HOLDS : NULL;
+    held.cause =
+        held.offset == groups_kept_from(self, numbers.floor + 1) ? STALL_MEMBER_HOLDS : NULL;
     return if_long(self, held);
 }
 
 static struct stall judge_uncommitted(const struct groups *self, const struct uncommitted *group)
 {
-    uint64_t offset = kept_from(self, group->counts_old ? 1 : group->first_new);
+    uint64_t offset = groups_kept_from(self, group->counts_old ? 1 : group->first_new);
     if (offset >= stream_stable_offset(self->stream) || !is_judged(self, NULL, span_of(""))) {
         return (struct stall){0};
     }
@@ -330,7 +260,7 @@ static struct stall judge_uncommitted(const struct groups *self, const struct un
                               waited_ms(self, NULL, offset, passed_ms(self, group->since_ms))};
 }
 
-struct stall stall_of_unused(const struct groups *self, uint64_t group_id)
+struct stall stall_of_unused(struct groups *self, uint64_t group_id)
 {
     const struct uncommitted *uncommitted = uncommitted_find(self, group_id);
     if (uncommitted != NULL) {
@@ -343,7 +273,7 @@ struct stall stall_of_unused(const struct groups *self, uint64_t group_id)
     if (watch == NULL || idle_ms < limit_ms(self) || !is_judged(self, NULL, spec)) {
         return (struct stall){0};
     }
-    struct stall stall = {.offset = first_wanted(self, NULL, watch, spec, filter, 1)};
+    struct stall stall = {.offset = first_match_find(self, group_id)};
     if (stall.offset != 0) {
         stall.cause = STALL_NO_MEMBER;
         stall.for_ms = waited_ms(self, NULL, stall.offset, idle_ms);

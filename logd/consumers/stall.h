@@ -40,7 +40,7 @@ void stall_note_acked(struct hosted *hosted, uint64_t count);
 /* Judge a group with a position, or one that has none yet. `lag` is the group's lag. The
  * result is valid until the group changes. */
 struct stall stall_of(struct hosted *hosted, uint64_t lag);
-struct stall stall_of_unused(const struct groups *self, uint64_t group_id);
+struct stall stall_of_unused(struct groups *self, uint64_t group_id);
 /* Append a GroupStall as the field `number`, if the group is stalled. */
 void stall_append(const struct stall *stall, uint32_t number, struct buf *out);
 

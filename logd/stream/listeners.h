@@ -84,7 +84,7 @@ struct stream_listeners {
     struct queue_load (*queue_load)(struct groups *self, bool counts_bytes);
     int (*queue_end_error)(struct groups *self);
     size_t (*groups_count)(const struct groups *self);
-    void (*groups_append_counts)(const struct groups *self, uint64_t group_id, bool with_details,
+    void (*groups_append_counts)(struct groups *self, uint64_t group_id, bool with_details,
                                  struct buf *item);
     void (*groups_append_freeze)(const struct groups *self, struct buf *item);
     uint64_t (*groups_settings_sum)(const struct groups *self);

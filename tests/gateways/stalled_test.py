@@ -2,6 +2,7 @@
 
 import os
 import shlex
+import time
 from contextlib import closing
 from typing import Any
 
@@ -72,6 +73,18 @@ def test_only_a_group_with_waiting_messages_is_stalled_and_its_state_stays(node:
         assert [value for _, value in series(node, "stalled", "left", group)] == [0]
     assert "no_member" in person(node, "group ls left")
     assert "start a consumer" in person(node, "group info left gone")
+
+
+def test_the_search_for_a_match_goes_on_between_questions(node: Node) -> None:
+    """A question searches half a megabyte, so questions alone would need 80 steps."""
+    prepare(node, "haystack", "--filter", "needle")
+    node.adminctl("pub", "haystack", "--key", "hay", stdin=("x" * 999 + "\n") * 40_000)
+    publish(node, "haystack", 1, "--key", "needle")
+    for _ in range(40):
+        if stall := row(node, "haystack", "work").get("stall"):
+            break
+        time.sleep(0.5)
+    assert stall and (stall["cause"], stall["offset"]) == ("no_member", 40_001), stall
 
 
 def test_a_group_that_is_behind_but_advances_is_not_stalled(node: Node) -> None:
