@@ -131,7 +131,7 @@ check-all: ## the same with every test, also with browsers, proxies and all clie
 	@$(BUILD_NOW) all test-bins sdk-bins
 	@$(RUN) all
 check-long: ## for many hours, with new seeds: all that CI leaves out; PART=name: one part of tests/lib/long.sh
-	@sh tests/lib/deps.sh lint
+	@sh tests/lib/deps.sh ci
 	@FIRST=$(FIRST) bash tests/lib/long.sh $(PART)
 test: ## run the tests of a room, file or page, or by a part of their names: T=logd/group; SEED=n or new; TLS=1: with encrypted clients; STALLS=1: daemons stall at random
 	@sh tests/lib/deps.sh check
@@ -253,7 +253,7 @@ caches: ## test tierd with real caches: redis-server, with and without TLS, and 
 	@$(BUILD_NOW) $(B)/tests/unit/tierd/cache/test
 	@unshare --map-root-user --net sh tests/store/caches.sh $(B)
 fuzz: ## run each fuzz target for FUZZ_SECONDS (60) with libFuzzer
-	@sh tests/lib/deps.sh lint
+	@sh tests/lib/deps.sh fuzz
 	@$(BUILD_NOW) BUILD=fuzz fuzz-bins
 	@$(MAKE) --no-print-directory -j$(JOBS) --keep-going --output-sync FIRST=$(FIRST) $(FUZZ_SRC:tests/fuzz/%_fuzz.c=fuzz-run-%)
 fuzz-run-%:

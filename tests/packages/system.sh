@@ -5,7 +5,7 @@ if [ "$(id -u)" != 0 ] || ! unshare --mount --pid --fork true; then
     echo "skipped debian: it needs root, and namespaces"
     exit 0
 fi
-command -v mmdebstrap > /dev/null || sh tests/lib/deps.sh packages
+command -v mmdebstrap > /dev/null || sh tests/lib/deps.sh bootstrap
 mkdir -p "$cache"
 
 # system_make ROOT RELEASE PACKAGES: it has the user "newcomer", and this machine's settings for
