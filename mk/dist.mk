@@ -1,6 +1,6 @@
 # What runs on any Linux with glibc 2.34: a folder, its archive, and the wheels. They are built with
 # Debian 12's libraries (mk/dist/sysroot.sh), and carry them.
-.PHONY: dist dist-folder dist-sysroot check-dist arm-release arm-unit
+.PHONY: release dist dist-folder dist-sysroot check-dist arm-release arm-unit
 
 # Not from the environment, where other tools set it.
 ARCH := $(shell uname -m)
@@ -53,3 +53,6 @@ arm-release: dist ## try the archive for ARM64 under qemu, also in a cluster wit
 arm-unit: dist-sysroot ## run the unit tests for ARM64 under qemu (needs root); T=word: only some
 	@targets=$$($(CHOOSE) targets $(DIST_BUILD) $(or $(T),unit)) && $(DIST_MAKE) $$targets
 	@bash tests/dist/emulate.sh $(SYSROOT) python3 -B tests/lib/runner.py $(DIST_BUILD) $(or $(T),unit)
+
+release: ## build and check all files that a tag publishes, in build/publish (needs root); TAG=v1.2.3: the version must match; ARCHES=x86_64: only that processor
+	@bash mk/release.sh $(VERSION) '$(TAG)' $(or $(ARCHES),x86_64 arm64)

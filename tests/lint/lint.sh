@@ -148,6 +148,11 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses clang-format "clang-formatted" clang-format --dry-run -Werror $here/bad/common/base/bad.c
     run shellcheck remembered '*.sh .ci systemd' shellcheck -x -S warning .ci/run $scripts
     refuses shellcheck SC2154 shellcheck -S warning $here/bad/bad.sh
+    PATH=$PATH:$PWD/build/actionlint/bin
+    if has actionlint; then
+        run actionlint actionlint .github/workflows/*.yml
+        refuses actionlint "is not defined" actionlint $here/bad/bad_workflow.yml
+    fi
     run mypy mypy --cache-dir "$cache/mypy" --strict $python
     run mypy-compat env MYPYPATH=tests/lib:tests/gateways:sdk/python mypy --cache-dir "$cache/mypy-compat" --strict \
         tests/compat/lib/*.py tests/compat/f499b275/*.py

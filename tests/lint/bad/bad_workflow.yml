@@ -1,0 +1,6 @@
+on: push
+jobs:
+  bad:
+    runs-on: ubuntu-latest
+    steps:
+      - run: echo "${{ github.missing }}"
