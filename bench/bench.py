@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Measures Railgun beside its peers, with the same work, in turn, and prints Markdown tables.
-docs/reference/performance.md says how each row is measured. BENCH_DIR: where the servers keep
-their data (/var/tmp). BENCH_OUT: a JSON file for the runs of all comparisons.
+bench/README.md says how each row is measured. BENCH_DIR: where the servers keep their data
+(/var/tmp). BENCH_OUT: a JSON file for the runs of all comparisons.
 BENCH_PUTS: after how many puts the disk space of a table is measured (10 million)."""
 import argparse
 import json
@@ -26,14 +26,12 @@ import machine
 import mirrors
 import neighbours
 import over_http
-import pages
 import partitions
 import production
 import pushes
 import single_records
 import topics
 import transactions
-from comparison import OURS
 from processes import exit_on_signals
 from report import Section
 from settings import Settings
@@ -57,7 +55,8 @@ ONE_NODE: Plan = {
     "tls": ("Encrypted connections", batches.encrypted),
     "push": ("Pushes", pushes.to_a_counter),
     "http": ("HTTP", over_http.on_one_node),
-    "gateways": ("NATS and Kafka clients", gateways.on_one_node),
+    "nats": ("NATS clients", gateways.nats_clients),
+    "kafka": ("Kafka clients", gateways.kafka_clients),
     "partitions": ("Kafka's partitions, 1 KiB", partitions.on_one_node),
     "python": ("Python", from_python.on_one_node),
     "javascript": ("JavaScript", javascript.on_one_node),
@@ -89,15 +88,10 @@ def read_arguments() -> tuple[argparse.Namespace, Plan]:
         ONE_NODE | ON_REQUEST) + "; with --cluster: " + ", ".join(CLUSTER))
     parser.add_argument("--against", metavar="BIN", default="",
                         help="compare with the programs of another build, not with the peers")
-    parser.add_argument("--write", action="store_true",
-                        help=f"put the tables into {pages.MANUAL} and {pages.README}")
     arguments = parser.parse_args()
     plan = CLUSTER if arguments.cluster else ONE_NODE
     if arguments.rounds < 1:
         parser.error("--rounds is at least 1")
-    if arguments.write and (arguments.quick or arguments.against
-                            or arguments.rounds < pages.ROUNDS_MIN):
-        parser.error(f"--write needs {pages.ROUNDS_MIN} full rounds beside the peers")
     if arguments.only:
         known = plan | ON_REQUEST
         if not set(arguments.only.split(",")) <= set(known):
@@ -113,31 +107,20 @@ def main() -> None:
                         arguments.rounds, arguments.quick)
     exit_on_signals()
     text = f"- Machine: {machine.hardware()}\n"
-    versions = ""
     if plan != ON_REQUEST:
         settings.share = machine.share_of_records(settings)
         versions = machine.versions(settings, arguments.cluster)
         text += f"- Versions: {versions}\n- Rounds: {settings.rounds}\n"
     print(text, flush=True)
-    text = heading = text + "\n"
     sections: dict[str, Section] = {}
     for name, (title, measure) in plan.items():
         began = time.monotonic()
         sections[name] = measure(settings)
-        part = f"### {title}\n\n{sections[name].text}"
         print(f"[{name}: {time.monotonic() - began:.0f} s]", file=sys.stderr)
-        print(part, end="", flush=True)
-        text += part
-        if arguments.write and arguments.only:
-            pages.write_one(title, heading + sections[name].text)
+        print(f"### {title}\n\n{sections[name].text}", end="", flush=True)
     if path := os.environ.get("BENCH_OUT"):
         with open(path, "w", encoding="utf-8") as file:
             json.dump({name: each.results.runs for name, each in sections.items()}, file, indent=1)
-    if arguments.write and not arguments.only:
-        pages.write_all(text, arguments.cluster)
-    if arguments.write and "gateways" in sections:
-        row, results = f"JetStream: {batches.PUBLISH}", sections["gateways"].results
-        pages.headline(row, results.median(row, OURS), results.median(row, "NATS"))
 
 
 if __name__ == "__main__":

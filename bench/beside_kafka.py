@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures Railgun beside Apache Kafka, in turn, with Kafka's own load tools. Prints each result at
 once to stderr, and Markdown tables of the medians at the end. Fails if Railgun has not sealed
-during a load that produces. docs/reference/performance.md says how each row is measured.
+during a load that produces. bench/README.md says how each row is measured.
 BENCH_DIR: where the servers keep their data (/var/tmp). JARS: where Kafka is kept (build/jars)."""
 import argparse
 import os
@@ -12,7 +12,6 @@ from collections.abc import Callable, Collection, Iterator
 
 import kafka_programs
 import machine
-import pages
 import report
 from comparison import OURS, Results
 from gateways import Gateway
@@ -34,7 +33,7 @@ def some_of(known: Collection[str]) -> Callable[[str], list[str]]:
     return names
 
 
-def read_arguments() -> argparse.Namespace:
+def read_arguments(words: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", default="build/release/bin", help="the programs to measure")
     parser.add_argument("--nodes", type=int, choices=(1, 3), default=1)
@@ -48,13 +47,9 @@ def read_arguments() -> argparse.Namespace:
     for option, known in (("--loads", list(LOADS)), ("--servers", list(SERVERS))):
         parser.add_argument(option, type=some_of(known), default=known, metavar="NAME,...",
                             help=f"some of: {', '.join(known)}")
-    parser.add_argument("--write", action="store_true",
-                        help=f"put the tables into {pages.MANUAL} and {pages.README}")
-    arguments = parser.parse_args()
+    arguments = parser.parse_args(words)
     if min(arguments.rounds, arguments.mb, arguments.journal) < 1:
         parser.error("--rounds, --mb and --journal are at least 1")
-    if arguments.write and arguments.rounds < pages.ROUNDS_MIN:
-        parser.error(f"--write needs {pages.ROUNDS_MIN} rounds")
     return arguments
 
 
@@ -98,8 +93,7 @@ def tables(results: Results) -> str:
             if names[0] in ("mb_per_s", "cpu_s_per_gb") and OURS in results.sides:
                 text += report.ratio(results, row, side, names[0])
             return text + report.sealing_note(results, row, side)
-        part = Results(results.sides, {row: results.runs[row] for row in rows})
-        return report.by_side(part, corner, cell) if rows else ""
+        return report.by_side(results.only(rows), corner, cell) if rows else ""
 
     rows = list(results.runs)
     return (table([row for row in rows if row != PACED], "MB of records a second", 0, "mb_per_s")
@@ -111,8 +105,8 @@ def tables(results: Results) -> str:
             + table(rows, "a node's peak memory so far, MiB", 0, "memory_mib"))
 
 
-def main() -> None:
-    arguments = read_arguments()
+def main(words: list[str]) -> Results:
+    arguments = read_arguments(words)
     exit_on_signals()
     ours = version_of([os.path.join(arguments.bin, "adminctl"), "--version"])
     text = (f"- Machine: {machine.hardware()}\n"
@@ -126,13 +120,8 @@ def main() -> None:
     print(text, end="", flush=True)
     if report.NOT_SEALING in text:
         sys.exit("Railgun has not sealed during each load that produces: raise --mb")
-    if arguments.write:
-        pages.replace(pages.MANUAL, f"bench-kafka, nodes: {arguments.nodes}", text)
-        sides = OURS, SERVERS["kafka"]
-        if arguments.nodes == 3 and set(sides) <= set(results.sides):
-            for row in results.runs:
-                pages.headline(row, *(results.median(row, side, "mb_per_s") for side in sides))
+    return results
 
 
 if __name__ == "__main__":
-    main()
+    main(sys.argv[1:])

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures Railgun beside RabbitMQ, in turn, with RabbitMQ's own PerfTest. Prints each result at
-once to stderr, and Markdown tables of the medians at the end. docs/reference/performance.md says
-how each row is measured. BENCH_DIR: where the servers keep their data (/var/tmp)."""
+once to stderr, and Markdown tables of the medians at the end. bench/README.md says how each row is
+measured. BENCH_DIR: where the servers keep their data (/var/tmp)."""
 import argparse
 import os
 import re
@@ -9,7 +9,6 @@ import subprocess
 import sys
 
 import machine
-import pages
 import report
 from comparison import OURS, Results
 from gateways import Gateway
@@ -38,7 +37,7 @@ ROWS = [("messages a second, confirmed", FULL, "confirmed", 0),
         ("paced: ms until confirmed, p99", PACED, "confirm_p99", 1)]
 
 
-def read_arguments() -> argparse.Namespace:
+def read_arguments(words: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("--bin", default="build/release/bin", help="the programs to measure")
@@ -50,13 +49,9 @@ def read_arguments() -> argparse.Namespace:
     add("--pace", type=int, help="messages a second in the paced rows, or 0 to leave them out "
         "(half the rate of RabbitMQ, or of the only side)")
     add("--load", default=LOAD, help=f"PerfTest's options ({LOAD})")
-    add("--write", action="store_true", help=f"put the tables into {pages.MANUAL}")
-    arguments = parser.parse_args()
+    arguments = parser.parse_args(words)
     if min(arguments.rounds, arguments.seconds, arguments.queues, arguments.pace or 1) < 1:
         parser.error("--rounds, --seconds and --queues are at least 1, and --pace at least 0")
-    if arguments.write and (arguments.rounds < pages.ROUNDS_MIN or arguments.server
-                            or arguments.nodes or arguments.pace is not None):
-        parser.error(f"--write needs {pages.ROUNDS_MIN} rounds, and no --server, --nodes or --pace")
     return arguments
 
 
@@ -159,7 +154,7 @@ def table(results: Results, corner: str) -> str:
 
 
 def main() -> None:
-    arguments = read_arguments()
+    arguments = read_arguments(sys.argv[1:])
     comparison = Comparison(arguments)
     enter_own_network()
     exit_on_signals()
@@ -171,14 +166,8 @@ def main() -> None:
             f"- Options: `--rounds {arguments.rounds} --seconds {arguments.seconds} "
             f"--queues {arguments.queues}`\n- PerfTest: `{arguments.load}`\n\n")
     for nodes in [arguments.nodes] if arguments.nodes else SETUPS:
-        results = comparison.measure(nodes)
-        text += table(results, SETUPS[nodes][0])
-        if arguments.write and nodes == 3:
-            rates = (results.median(FULL, side, "confirmed") for side in (OURS, SERVERS["rabbit"]))
-            pages.headline("publish with confirms", *rates)
+        text += table(comparison.measure(nodes), SETUPS[nodes][0])
     print(text, end="")
-    if arguments.write:
-        pages.replace(pages.MANUAL, "bench-rabbit", text)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """Gives several servers the same work, in turn, for several rounds."""
 import statistics
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -40,6 +40,9 @@ class Results:
 
     def median(self, row: str, side: str, name: str = "msgs_per_s") -> float:
         return statistics.median(run[name] for run in self.runs[row][side])
+
+    def only(self, rows: Iterable[str]) -> "Results":
+        return Results(self.sides, {row: self.runs[row] for row in rows})
 
 
 def our_sides(settings: Settings, steps: list[Step], **how: Any) -> list[Side]:

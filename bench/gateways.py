@@ -10,6 +10,8 @@ from processes import Command, Options, Run, Server
 from report import Section
 from settings import Settings
 
+ONE_REQUEST = "one request at a time"
+
 
 def kafka_client(settings: Settings, address: str, work: str, topic: str,
                  options: Options) -> Command:
@@ -62,7 +64,7 @@ def beside_nats(settings: Settings, steps: list[Step]) -> Results:
                    lambda: [Side("NATS", lambda: Nats(settings), steps)])
 
 
-def on_one_node(settings: Settings) -> Section:
+def nats_clients(settings: Settings) -> Section:
     def work(count: int, size: int = 100, **more: int) -> Options:
         return {"count": settings.records(count), "size": size} | more
 
@@ -75,15 +77,17 @@ def on_one_node(settings: Settings) -> Section:
         Step("requests, 64 at a time", "request", "r", work(200_000, clients=64)),
         Step(f"JetStream: {PUBLISH}", "publish", "s", work(1_500_000)),
         Step(f"JetStream: {CONSUME}", "consume", "s", work(1_500_000))])
-    single = beside_nats(settings, [Step("one request at a time", "request", "r", work(20_000))])
-    steps = [Step(PUBLISH, "publish", "s", work(4_000_000)),
-             Step(READ, "read", "s", work(4_000_000))]
-    kafka = compare(settings, gateway_sides(settings, "kafka", steps), lambda: [
+    single = beside_nats(settings, [Step(ONE_REQUEST, "request", "r", work(20_000))])
+    return Section(report.rates(many) + report.processor_times(many) + report.latencies(single),
+                   Results(many.sides, many.runs | single.runs))
+
+
+def kafka_clients(settings: Settings) -> Section:
+    work: Options = {"count": settings.records(4_000_000), "size": 100}
+    steps = [Step(PUBLISH, "publish", "s", work), Step(READ, "read", "s", work)]
+    results = compare(settings, gateway_sides(settings, "kafka", steps), lambda: [
         Side("with librailgun", lambda: Railgun(settings, settings.programs), steps)])
-    return Section("With nats.go:\n\n" + report.rates(many) + report.processor_times(many)
-                   + report.latencies(single) + "With librdkafka:\n\n" + report.rates(kafka)
-                   + report.processor_times(kafka),
-                   Results(runs=many.runs | single.runs | kafka.runs))
+    return Section(report.rates(results) + report.processor_times(results), results)
 
 
 def kafka_transactions(settings: Settings) -> Section:

@@ -3,6 +3,9 @@ import math
 import os
 import platform
 import re
+import statistics
+import tempfile
+import time
 
 import peer_programs
 import report
@@ -13,6 +16,7 @@ from report import Section
 from settings import Settings
 
 TRIAL_MESSAGES, MESSAGES_A_SECOND_IF_FAST, SHARE_MIN = 2_000_000, 14_000_000, 0.3
+SYNCS, SYNC_BYTES = 1000, 100
 
 
 def share_of_records(settings: Settings) -> float:
@@ -31,6 +35,21 @@ def hardware() -> str:
     disk = output_of(["findmnt", "-n", "-o", "FSTYPE", "-T", data_folder()]).split()[0]
     return (f"{len(os.sched_getaffinity(0))} cores ({model[1] if model else platform.machine()}"
             f"{kind}), {memory / 2**30:.0f} GiB, {disk}, Linux {platform.release().split('-')[0]}")
+
+
+def sync_us() -> float:
+    """The median time of a write and a sync. The file has its blocks already, like the journal."""
+    times = []
+    with tempfile.TemporaryFile(dir=data_folder(), buffering=0) as file:
+        file.write(bytes(SYNCS * SYNC_BYTES))
+        os.sync()
+        file.seek(0)
+        for _ in range(SYNCS):
+            began = time.perf_counter()
+            file.write(b"x" * SYNC_BYTES)
+            os.fdatasync(file.fileno())
+            times.append(time.perf_counter() - began)
+    return statistics.median(times) * 1e6
 
 
 def written_bytes() -> float:

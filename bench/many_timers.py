@@ -1,5 +1,5 @@
 """Measures millions of waiting timers beside nats-server's schedules, and an urgent job behind as
-many others, for scale.py. docs/reference/performance.md describes the method."""
+many others, for scale.py. bench/README.md describes the method."""
 import contextlib
 import http.client
 import json

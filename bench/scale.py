@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Measures what a node costs with 1, 10 and 100 times the usual number of each thing that users
-have many of, idle and for the same work. docs/reference/performance.md describes the method."""
+have many of, idle and for the same work. bench/README.md describes the method."""
 import argparse
 import contextlib
 import os
@@ -15,7 +15,6 @@ import many_readers
 import many_things
 import many_timers
 import many_waiting
-import pages
 import report
 import wide_gateways
 from many_things import Node
@@ -93,9 +92,7 @@ def main() -> None:
                         help="how many timers wait; at least 1,000")
     parser.add_argument("--parts", nargs="+", default=many_timers.PARTS, choices=many_timers.PARTS,
                         help="of the timers' table: only setting, one node, three, the urgent job")
-    part = parser.add_mutually_exclusive_group()
-    part.add_argument("--only", metavar="NAME,...", help="some of: " + ", ".join(known))
-    part.add_argument("--write", action="store_true", help=f"put the table into {pages.MANUAL}")
+    parser.add_argument("--only", metavar="NAME,...", help="some of: " + ", ".join(known))
     arguments = parser.parse_args()
     names = arguments.only.split(",") if arguments.only else known
     if not set(names) <= set(known):
@@ -113,10 +110,7 @@ def main() -> None:
     if "timers" in names:
         tables.append(many_timers.table(settings, arguments.timers, arguments.parts))
     tables += [many_disks.table(settings)] if "disks" in names else []
-    text = f"- Machine: {machine.hardware()}\n\n" + "\n".join(tables)
-    print(text, end="")
-    if arguments.write:
-        pages.replace(pages.MANUAL, "bench-scale", text)
+    print(f"- Machine: {machine.hardware()}\n\n" + "\n".join(tables), end="")
 
 
 if __name__ == "__main__":

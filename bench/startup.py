@@ -2,7 +2,6 @@
 import argparse
 import os
 import socket
-import statistics
 import subprocess
 import sys
 import time
@@ -12,8 +11,9 @@ from pathlib import Path
 
 import kafka_programs
 import peer_programs
+from comparison import Results
 from processes import START_SECONDS_MAX, Server, exit_on_signals, free_port, output_of
-from report import table
+from report import by_side
 
 IDLE_SECONDS = 2
 ROWS = "ms until it serves", "processor ms until then", "idle memory (PSS), MiB", "disk, MiB"
@@ -69,13 +69,8 @@ def measure(server: Server) -> list[float]:
         return [seconds * 1000, busy * 1000, sum(map(pss_kib, server.pids)) / 1024, disk_kib / 1024]
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bin", default="build/release/bin", help="the folder of adminctl")
-    parser.add_argument("--rounds", type=int, default=5, help="each figure is their median")
-    options = parser.parse_args()
-    exit_on_signals()
-    adminctl = os.path.join(options.bin, "adminctl")
+def compare(programs: str, rounds: int) -> Results:
+    adminctl = os.path.join(programs, "adminctl")
     servers: dict[str, Callable[[], Server]] = {
         f"Railgun {peer_programs.version_of([adminctl, '--version'])}": lambda: Railgun(adminctl),
         f"nats-server {peer_programs.version_of([peer_programs.nats_server(), '--version'])}": Nats}
@@ -83,9 +78,25 @@ def main() -> None:
         servers[f"Kafka {kafka_programs.version()}"] = lambda: kafka_programs.Kafka(1, False)
     except subprocess.CalledProcessError:
         print("Kafka cannot be installed here, so it is left out", file=sys.stderr)
-    rounds = [[measure(make()) for make in servers.values()] for _ in range(options.rounds)]
-    columns = [[f"{statistics.median(row):,.0f}" for row in zip(*runs)] for runs in zip(*rounds)]
-    print(table(["an empty server", *servers], [list(row) for row in zip(ROWS, *columns)]), end="")
+    results = Results(list(servers))
+    for name in results.sides * rounds:
+        for row, figure in zip(ROWS, measure(servers[name]())):
+            results.runs.setdefault(row, {}).setdefault(name, []).append({"figure": figure})
+    return results
+
+
+def table(results: Results, rows: tuple[str, ...] = ROWS) -> str:
+    return by_side(results.only(rows), "an empty server",
+                   lambda row, side: f"{results.median(row, side, 'figure'):,.0f}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--bin", default="build/release/bin", help="the folder of adminctl")
+    parser.add_argument("--rounds", type=int, default=5, help="each figure is their median")
+    options = parser.parse_args()
+    exit_on_signals()
+    print(table(compare(options.bin, options.rounds)), end="")
     print("Railgun runs with its gateways, and nats-server with JetStream. Kafka's times include "
           "formatting its folder.")
 

@@ -1,5 +1,5 @@
 # The benchmarks, which measure Railgun beside its peers in one run.
-.PHONY: bench bench-start bench-cluster bench-kafka bench-rabbit bench-scale bench-nodes bench-moves bench-raft bench-tools
+.PHONY: bench bench-manual bench-start bench-cluster bench-kafka bench-rabbit bench-scale bench-nodes bench-moves bench-raft bench-tools
 
 BENCH    := /usr/bin/python3 -B bench/bench.py
 BENCH_CC  = $(CC) $(STANDARD) -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
@@ -10,6 +10,14 @@ bench: ## measure one node beside NATS, Valkey and Mosquitto, then run bench-rab
 	@$(BENCH) $(BENCH_ARGS)
 	@$(if $(BENCH_ARGS),,python3 -B bench/beside_rabbit.py)
 	@$(if $(BENCH_ARGS),,python3 -B bench/startup.py)
+
+# Each part has its own process, and a part that fails does not stop the others.
+bench-manual: PARTS = start nats rabbit-1 rabbit-3 kafka-1 kafka-3
+bench-manual: ## measure the figures of the manual and the README, and write them there; PARTS=kafka-3 repeats one part
+	@command -v go > /dev/null || sh tests/lib/deps.sh bench
+	@$(if $(PARTS),$(BUILD_NOW) BUILD=release programs build/release/bench/nats)
+	@for part in $(PARTS); do python3 -B bench/for_manual.py $$part $(BENCH_ARGS) || echo "$$part has failed" >&2; done
+	@python3 -B bench/pages.py
 
 bench-start: ## measure time, memory and disk to start, beside nats-server and Kafka; BIN=folder
 	@$(if $(BIN),,$(BUILD_NOW) BUILD=release programs)
