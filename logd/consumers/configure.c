@@ -129,12 +129,15 @@ static int wanted_propose(struct groups *self, struct wanted *wanted)
         return groups_is_opening(self, wanted->group_id) ? ERR_AGAIN : 0;
     }
     const struct group_state *state = group_replicated(hosted->group);
-    if (wanted->revision < hosted->spec_revision ||
-        (hosted->configs == 0 && span_equal(buf_span(&state->spec), buf_span(&wanted->spec)))) {
+    if (wanted->revision < hosted->spec_revision) {
         return 0;
     }
-    group_expect_dead_letters(hosted->group,
-                              group_limits_dlq_stream(buf_span(&wanted->spec)).size != 0);
+    if (hosted->configs == 0 && span_equal(buf_span(&state->spec), buf_span(&wanted->spec))) {
+        group_expect_dead_letters(hosted->group, GROUP_DLQ_AS_APPLIED);
+        return 0;
+    }
+    bool has_dlq = group_limits_dlq_stream(buf_span(&wanted->spec)).size != 0;
+    group_expect_dead_letters(hosted->group, has_dlq ? GROUP_DLQ_COMES : GROUP_DLQ_GOES);
     int error = groups_changes_queue_filter(self, hosted, buf_span(&wanted->spec))
                     ? left_out_reopen(self, hosted, wanted)
                     : 0;
@@ -199,6 +202,9 @@ bool groups_configure(struct groups *self, uint64_t group_id, struct span name, 
 void groups_configured(struct groups *self, struct hosted *hosted, uint64_t ack_wait_ms)
 {
     uint64_t now_wait_ms = group_replicated(hosted->group)->limits.ack_wait_ms;
+    if (!groups_is_changing(self, hosted)) {
+        group_expect_dead_letters(hosted->group, GROUP_DLQ_AS_APPLIED);
+    }
     queue_choose_again(self);
     if (group_member_count(hosted->group) == 0) {
         return;

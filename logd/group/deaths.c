@@ -85,13 +85,14 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
 
 bool deaths_have_stream(const struct group *self)
 {
-    return self->state.limits.dlq.is_on || self->deaths.expects_stream;
+    return self->deaths.change == GROUP_DLQ_AS_APPLIED ? self->state.limits.dlq.is_on
+                                                       : self->deaths.change == GROUP_DLQ_COMES;
 }
 
 void deaths_die(struct group *self, uint64_t first, uint64_t last, uint32_t reason)
 {
-    if (group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ) && !deaths_have_stream(self) &&
-        reason != RAILGUN__DEAD__REASON__NONE) {
+    if (group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ) && !self->state.limits.dlq.is_on &&
+        !deaths_have_stream(self) && reason != RAILGUN__DEAD__REASON__NONE) {
         self->deaths.discarded += range_length(first, last);
         group_count_as_acked(self, first, last);
         group_head_moved(self);
@@ -122,9 +123,9 @@ uint64_t group_dying_lowest(const struct group *self)
     return has_decided && (lowest == 0 || run.first < lowest) ? run.first : lowest;
 }
 
-void group_expect_dead_letters(struct group *self, bool has_stream)
+void group_expect_dead_letters(struct group *self, enum group_dlq_change change)
 {
-    self->deaths.expects_stream = has_stream;
+    self->deaths.change = change;
 }
 
 uint64_t group_take_discarded(struct group *self)

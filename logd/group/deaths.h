@@ -19,11 +19,13 @@
 
 struct group;
 
+/* What the newest configuration says about a dead-letter stream, if it is not applied yet. */
+enum group_dlq_change { GROUP_DLQ_AS_APPLIED, GROUP_DLQ_COMES, GROUP_DLQ_GOES };
+
 /* Part of struct group. */
 struct group_deaths {
     struct buf news;         /* fields of OfGroup to be proposed, in this order */
     bool is_blocked;         /* the dead-letter stream refuses messages, and the group must wait */
-    bool expects_stream;     /* see group_expect_dead_letters */
     uint64_t acked_highest;  /* the highest acknowledged offset */
     uint64_t distance_done;  /* DISTANCE was checked up to this offset */
     uint64_t seeks_proposed; /* seeks applied or proposed since the process started */
@@ -32,6 +34,7 @@ struct group_deaths {
     struct span error;       /* reason given by the member that returns messages; borrowed */
     struct span consumer;
     struct group_breaker breaker;
+    enum group_dlq_change change;
 };
 
 /* --- for the daemon --- */
@@ -43,9 +46,9 @@ void group_blame(struct group *self, struct span error, struct span consumer);
 uint64_t group_dying_count(const struct group *self);
 /* The lowest of those; 0: there is none. */
 uint64_t group_dying_lowest(const struct group *self);
-/* Does the newest configuration have a dead-letter stream? Then the group accepts rejections, and
- * a share group discards nothing, even before that configuration is applied. */
-void group_expect_dead_letters(struct group *self, bool has_stream);
+/* Tell the group of its newest configuration, which decides whether rejections are accepted. A share
+ * group discards nothing while the newest or the applied configuration has a dead-letter stream. */
+void group_expect_dead_letters(struct group *self, enum group_dlq_change change);
 /* How many messages has a share group discarded since the last call? */
 uint64_t group_take_discarded(struct group *self);
 /* Call after acknowledgements: messages too far behind become dead letters (DISTANCE). */
@@ -86,7 +89,7 @@ void deaths_acked(struct group *self, uint64_t first, uint64_t last);
 /* Append changes up to `size_max`, at least one if there is any. Returns the bytes appended. */
 size_t deaths_encode(const struct group *self, struct buf *out, size_t size_max);
 void deaths_proposed(struct group *self, size_t bytes, bool has_seek);
-/* Does the group have a dead-letter stream, also in a configuration that is not applied yet? */
+/* Does the newest configuration have a dead-letter stream? */
 bool deaths_have_stream(const struct group *self);
 /* Must the group wait for the dead-letter stream? */
 bool deaths_hold_up(const struct group *self);

@@ -304,7 +304,6 @@ void group_drain(struct group *self, struct group_member *member)
 
 void group_reconfigured(struct group *self, uint64_t ack_wait_ms_before)
 {
-    self->deaths.expects_stream &= !self->state.limits.dlq.is_on; /* it has come */
     exclusive_reconfigured(self);
     if (self->priorities != NULL) {
         lanes_reconfigured(self);

@@ -7,6 +7,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "logd/base/kinds.h"
+#include "logd/consumers/body.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/consumers/talk.h"
 
@@ -111,6 +112,47 @@ TEST(a_configuration_waits_until_the_log_has_room)
     ck_assert_uint_eq(max_in_flight_now(), 8);
     fake.propose_error = ERR_AGAIN;
     configure(9, 0, 13);
+}
+
+static void configure_dead_letters(bool has_stream, uint64_t revision)
+{
+    char name[] = "dead";
+    Railgun__DlqSpec dlq = RAILGUN__DLQ_SPEC__INIT;
+    Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
+    struct buf bytes CLOSED_BY(buf_release) = {0};
+    dlq.stream = name;
+    spec.dlq = has_stream ? &dlq : NULL;
+    scan_pack(&bytes, &spec.base);
+    groups_configure(fake.stream.groups, FAKE_GROUP, span_of("workers"), buf_span(&bytes),
+                     revision);
+}
+
+static bool accepts_rejection(uint64_t offset)
+{
+    const struct group *group = talk_member(&talk_front, 5)->hosted->group;
+    uint64_t before = group_dying_count(group);
+    talk_nack(&talk_front, 5, offset, TALK_BACKOFF, true);
+    return group_dying_count(group) > before;
+}
+
+TEST(the_newest_configuration_decides_about_a_rejection_before_it_is_applied)
+{
+    begin(10, 10);
+    configure_dead_letters(false, 11);
+    fake_settle();
+    ck_assert(!accepts_rejection(1));
+    fake.propose_error = ERR_STORAGE_FULL;
+    configure_dead_letters(true, 12);
+    configure_dead_letters(false, 13);
+    ck_assert(!accepts_rejection(1));
+    fake.propose_error = 0;
+    configure_dead_letters(true, 14);
+    fake_settle();
+    configure_dead_letters(false, 15);
+    ck_assert(!accepts_rejection(1));
+    fake_settle();
+    configure_dead_letters(true, 16);
+    ck_assert(accepts_rejection(1));
 }
 
 TEST(a_configuration_does_not_create_a_group_without_a_position)

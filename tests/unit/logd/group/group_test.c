@@ -268,18 +268,6 @@ TEST(each_part_of_a_range_has_its_own_result)
                      "18446744073709551615-18446744073709551615:NOT_DELIVERED");
 }
 
-TEST(a_rejection_counts_while_the_dead_letter_stream_is_on_its_way_into_the_log)
-{
-    struct group *group CLOSED_BY(leave_all) = group_make(0, 0, 0);
-    struct group_member a;
-    join(group, &a, 1, 10, 10000);
-    expect_page(group, 101, &a, 1, 10);
-    ck_assert_str_eq(handle(group, &a, GROUP_REJECT, 1, 1), "1-1:BAD_CONFIG");
-    group_expect_dead_letters(group, true);
-    ck_assert_str_eq(handle(group, &a, GROUP_REJECT, 1, 1), "");
-    ck_assert_uint_eq(group_dying_count(group), 1);
-}
-
 TEST(up_to_covers_what_the_member_holds_and_no_more)
 {
     struct group *group CLOSED_BY(leave_all) = group_make(0, 0, 0);
