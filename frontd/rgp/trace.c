@@ -64,6 +64,7 @@ struct trace {
     struct buf name;    /* of the stream; empty: before the first one */
     uint64_t log_group; /* of that stream; 0: its search has ended */
     uint64_t offset;    /* 0: its search has not begun */
+    uint64_t end;       /* of the stream at the first page, so that publishers prolong no search */
     uint64_t timeouts;  /* streams whose read has timed out, in all pages */
 
     struct dedup_ok_view known_id; /* the offset and time of the sought message ID */
@@ -327,7 +328,8 @@ static void take_page(struct errand *errand)
         }
     }
     self->searched += page.filtered ? page.searched : page.count;
-    self->offset = page.next_offset < page.end_offset ? page.next_offset : AT_IDS;
+    self->end = self->end != 0 ? min_u64(self->end, page.end_offset) : page.end_offset;
+    self->offset = page.next_offset < self->end ? page.next_offset : AT_IDS;
     if (self->hit_count != 0) {
         ask_groups(self, stream);
     }
@@ -437,7 +439,7 @@ static bool next_stream(struct trace *self)
         return false;
     }
     buf_set(&self->name, stream->name);
-    self->log_group = self->offset = 0;
+    self->log_group = self->offset = self->end = 0;
     if (stream->is_mirror || !is_chosen(self, stream) || !auth_sees(session, stream->name)) {
         return true;
     }
@@ -453,8 +455,8 @@ static void reply(struct trace *self, bool has_more)
 {
     LOCAL_BUF(cursor);
     if (has_more) {
-        buf_printf(&cursor, "%" PRIu64 "/%" PRIu64 "/%" PRIu64 "/%s", self->timeouts,
-                   self->log_group, self->offset, buf_text(&self->name));
+        buf_printf(&cursor, "%" PRIu64 "/%" PRIu64 "/%" PRIu64 "/%" PRIu64 "/%s", self->timeouts,
+                   self->log_group, self->offset, self->end, buf_text(&self->name));
     }
     VIEW_WRITE(&self->page, trace_ok, .cursor = buf_span(&cursor), WITH(searched, self->searched),
                WITH(streams, self->streams), WITH(denied, self->denied));
@@ -526,7 +528,8 @@ static const char *trace_init(struct trace *self, struct span request)
     struct span cursor = self->ask.cursor;
     if (cursor.size != 0 && (str_to_u64(str_take(&cursor, '/'), &self->timeouts) != 0 ||
                              str_to_u64(str_take(&cursor, '/'), &self->log_group) != 0 ||
-                             str_to_u64(str_take(&cursor, '/'), &self->offset) != 0)) {
+                             str_to_u64(str_take(&cursor, '/'), &self->offset) != 0 ||
+                             str_to_u64(str_take(&cursor, '/'), &self->end) != 0)) {
         return "cursor: that is not the cursor of an earlier answer";
     }
     buf_set(&self->name, cursor);

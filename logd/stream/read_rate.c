@@ -182,6 +182,7 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     }
     if (!may_read(self, stream)) {
         *self->slowed += self->left <= 0 && !list_is_linked(&stream->read_rate_link);
+        list_move_all(&self->waiting, &self->resting); /* this stream may be among them */
         list_push_once(&self->waiting, &stream->read_rate_link);
         return ERR_AGAIN;
     }

@@ -204,6 +204,15 @@ def test_time_bounds_the_search_and_pages_lose_no_match(node: Node) -> None:
     assert len(pages) > 1 and found == trace(node, "needle", "--payload")
     assert sum(page["searched"] for page in pages) == 50_001
 
+    # Each page is overtaken by more matches than a page holds, and the search must still end.
+    query, pages = {"value": "needle", "payload": "true", "stream": "hay"}, []
+    while not pages or "cursor" in pages[-1]:
+        assert len(pages) < 200
+        query |= {"cursor": pages[-1]["cursor"]} if pages else {}
+        url = f"http://127.0.0.1:{port}/v1/trace?{urlencode(query)}"
+        pages.append(json.loads(run("curl", "-sf", "--noproxy", "*", url)))
+        node.adminctl("pub", "hay", stdin=("needle" + "x" * 120 + "\n") * 2000)
+
 
 def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:
     for name in "open", "written", "secret":
@@ -229,7 +238,7 @@ def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:
     log_group = json.loads(node.adminctl("stream", "info", "secret", "-o", "json"))["log_group"]
     token = user["RAILGUN_SERVER"].removeprefix("railgun://").partition("@")[0]
     port = (node.dir / "run/frontd-0.port").read_text().split()[0]
-    url = f"http://127.0.0.1:{port}/v1/trace?value=k-77&cursor=0/{log_group}/0/secret"
+    url = f"http://127.0.0.1:{port}/v1/trace?value=k-77&cursor=0/{log_group}/0/0/secret"
     page = run("curl", "-sf", "--noproxy", "*", "-H", f"Authorization: Bearer {token}", url)
     assert "secret" not in page, "a made-up cursor must not show that a hidden stream exists"
 
