@@ -41,30 +41,6 @@ static void put_connection(struct output *out, const Railgun__FrontdConnections 
     output_end(out);
 }
 
-/* Fail if the answer lacks a node. The server asks only the nodes that it can reach. */
-static int refuse_missing_nodes(struct ctl *ctl, const Railgun__DescribeOk *answer)
-{
-    LOCAL_MESSAGE(Railgun__ClusterOk, status);
-    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
-    int result = ASK(ctl, &request, "check that the list has all nodes", &status);
-    if (result != 0) {
-        return result;
-    }
-    for (size_t i = 0; i < status->n_nodes; i++) {
-        bool is_listed = false;
-        for (size_t j = 0; j < answer->n_frontds; j++) {
-            is_listed |= answer->frontds[j]->node == status->nodes[i]->node;
-        }
-        if (!is_listed) {
-            result = ctl_refuse(ERR_TIMEOUT,
-                                "the connections of node %" PRIu32 " are unknown, because the node "
-                                "cannot be reached: see `adminctl cluster status`",
-                                status->nodes[i]->node);
-        }
-    }
-    return result;
-}
-
 static int connection_ls(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
@@ -86,7 +62,9 @@ static int connection_ls(struct ctl *ctl)
         count += frontd->count;
         shown += frontd->n_connections;
         if (!frontd->has_count) {
-            result = ctl_refuse(ERR_TIMEOUT, "%s of node %" PRIu32 " has not listed its clients",
+            result = ctl_refuse(ERR_TIMEOUT,
+                                "the connections of %s on node %" PRIu32 " are unknown, because it "
+                                "has not answered: see `adminctl cluster status`",
                                 or_empty(frontd->daemon), frontd->node);
         }
     }
@@ -99,7 +77,6 @@ static int connection_ls(struct ctl *ctl)
                          "in/s=bytes_in_per_s out/s=bytes_out_per_s unsent:? client");
     }
     int printed = report_end(&out);
-    result = result != 0 ? result : refuse_missing_nodes(ctl, answer);
     if (result == 0 && shown < count) {
         result = ctl_refuse(ERR_IO,
                             "only %" PRIu64 " of %" PRIu64

@@ -1,5 +1,6 @@
 /* top: asks the node repeatedly, and shows the busiest streams and groups. On a terminal it uses
  * the whole screen; the previous content is restored at the end. */
+#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -131,6 +132,9 @@ static int add_connections(struct ctl *ctl, const char *what, struct top_sample 
         for (size_t j = 0; j < answer->frontds[i]->n_connections; j++) {
             top_add_connection(sample, answer->frontds[i]->connections[j]);
         }
+        if (!answer->frontds[i]->has_count) {
+            sample->silent_node = answer->frontds[i]->node;
+        }
     }
     return result;
 }
@@ -171,6 +175,12 @@ static int show_once(struct ctl *ctl, uint64_t interval_ms)
         top_compare(&now, &before);
         top_put(&now, out, all);
         result = report_end(&out);
+    }
+    if (result == 0 && now.silent_node != 0) {
+        result = ctl_refuse(RG_ERR_TIMEOUT,
+                            "the connections on node %" PRIu32 " are unknown, because a frontd has "
+                            "not answered: see `adminctl cluster status`",
+                            now.silent_node);
     }
     top_release(&before);
     top_release(&now);

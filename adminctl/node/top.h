@@ -37,7 +37,8 @@ enum top_kind { TOP_STREAMS, TOP_GROUPS, TOP_CONNECTIONS, TOP_DAEMONS, TOP_KINDS
 struct top_sample {
     uint64_t at_ms;
     bool has_rates;
-    const char *health; /* of the cluster; NULL: not known */
+    uint32_t silent_node; /* a node whose connections are missing; 0: none */
+    const char *health;   /* of the cluster; NULL: not known */
     struct top_list {
         struct top_row *rows; /* owned */
         size_t count;

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"
@@ -17,6 +18,7 @@
 #include "common/wire/router.view.h"
 
 #include "frontd/base/line.h"
+#include "frontd/catalog/peers.h"
 #include "frontd/conn/traffic.h"
 #include "frontd/topics/neighbours/neighbours.h"
 #include "frontd/rgp/gathering.h"
@@ -168,9 +170,31 @@ static void part_done(struct request *part, enum bus_outcome outcome,
     gathering_part_over(part->gathering);
 }
 
+/* Return the parts, and one without a count for each node whose frontds could not be asked. */
+static struct span with_unreached(const struct frontd *frontd, struct span parts, struct buf *out)
+{
+    struct hash64 *asked = hash64_new();
+    buf_append(out, parts);
+    VIEW_EACH (frontd_connections, part, describe_ok_view(parts).frontds) {
+        (void) hash64_put(asked, part.node, asked); /* this is only a set */
+    }
+    for (size_t i = 0; i < frontd->peers->node_count; i++) {
+        uint32_t node = frontd->peers->nodes[i];
+        if (hash64_get(asked, node) == NULL) {
+            VIEW_WRITE(out, describe_ok,
+                       WITH_MESSAGE(frontds, frontd_connections, WITH(node, node),
+                                    WITH(daemon, span_of("frontd-0"))));
+        }
+    }
+    hash64_destroy(&asked);
+    return buf_span(out);
+}
+
 static void connections_answer(struct request *asker, struct span parts)
 {
-    session_answer(asker, RAILGUN__FRAME__BODY_DESCRIBE_OK, parts);
+    LOCAL_BUF(all);
+    session_answer(asker, RAILGUN__FRAME__BODY_DESCRIBE_OK,
+                   with_unreached(asker->frontd, parts, &all));
 }
 
 static void ask_all(struct gathering *gathering, struct span text, bool closes)
@@ -211,18 +235,22 @@ int describe_connections(struct session *self, const struct frame_view *view)
 
 static void close_answer(struct request *asker, struct span parts)
 {
+    LOCAL_BUF(all);
+    struct span id = buf_span(&asker->keep);
+    uint64_t node = 0;
+    (void) str_to_u64(str_take(&id, '-'), &node); /* a malformed ID is not found */
     int error = ERR_NOT_FOUND;
-    VIEW_EACH (frontd_connections, part, describe_ok_view(parts).frontds) {
+    VIEW_EACH (frontd_connections, part,
+               describe_ok_view(with_unreached(asker->frontd, parts, &all)).frontds) {
         if (part.count != 0) {
             session_answer(asker, RAILGUN__FRAME__BODY_CLUSTER_OK, (struct span){0});
             return;
         }
-        error = part.has_count ? error : ERR_TIMEOUT; /* that frontd has not answered */
+        error = part.node == node && !part.has_count ? ERR_TIMEOUT : error;
     }
     session_fail_request(asker, error,
-                         error == ERR_TIMEOUT
-                             ? "a frontd has not answered"
-                             : "the connection has ended, or its node cannot be reached");
+                         error == ERR_TIMEOUT ? "a frontd of the connection's node has not answered"
+                                              : "the connection has ended");
 }
 
 int describe_connections_close(struct session *self, const struct frame_view *view)
@@ -232,8 +260,9 @@ int describe_connections_close(struct session *self, const struct frame_view *vi
     int result = gathering_begin(self, view, close_answer, &gathering);
     if (result == 0) {
         LOCAL_BUF(detail);
+        buf_set(&gathering->asker->keep, span_make(id.data, min_u64(id.size, CONNECTION_ID_SIZE)));
         buf_append_text(&detail, "CLOSE_CONNECTION ");
-        buf_append(&detail, span_make(id.data, min_u64(id.size, CONNECTION_ID_SIZE)));
+        buf_append(&detail, buf_span(&gathering->asker->keep));
         audit_change(self, gathering->asker, "change of the cluster", NULL, buf_text(&detail));
         ask_all(gathering, span_make(id.data, min_u64(id.size, CONNECTION_ID_SIZE)), true);
     }

@@ -41,8 +41,9 @@ def test_each_node_shows_the_leaders_verdict(cluster: Cluster) -> None:
     with cluster.kill(leader):
         others = [node for node in nodes if node is not nodes[leader]]
         wait_for(lambda: wanted in map(stalled_series, others))
-        unknown = f"connections of node {leader + 1} are unknown"
-        wait_for(lambda: unknown in complaint(others[0], "connection", "ls"))
+        for words in ["connection", "ls"], ["top", "--once", "-i", "100ms"]:
+            assert f"on node {leader + 1} are unknown" in complaint(others[0], *words)
+        assert "not answered" in complaint(others[0], "connection", "close", f"{leader + 1}-frontd-0-1-1")
         assert "counts of 1 node are missing" in complaint(others[0], "es", "info")
 
 

@@ -1,7 +1,7 @@
 // Who is connected, and which users and namespaces there are.
 import { link, remember } from "./address.js";
 import { get, list, login, send } from "./api.js";
-import { daemonName, status } from "./cluster.js";
+import { daemonName } from "./cluster.js";
 import { ask, plan } from "./dialog.js";
 import { badge, button, card, h, heading, note, patch } from "./dom.js";
 import * as format from "./format.js";
@@ -75,12 +75,9 @@ export function connections({ query, signal }) {
     const rows = frontds.flatMap(({ node, connections }) => connections
       .filter((one) => user === null || one.user === user).map((one) => ({ ...one, node })));
     const all = sum(frontds.map((one) => one.count)) ?? 0;
-    const silent = (status.value?.nodes ?? []).filter(({ node }) =>
-      !frontds.some((one) => one.node === node));
     table.show(rows);
     patch(warning, ...frontds.map((one) => one.count === undefined &&
-      `The connections of ${daemonName(one, frontds)} on node ${one.node} are unknown. `),
-    ...silent.map(({ node }) => `The connections of node ${node} are unknown. `));
+      `The connections of ${daemonName(one, frontds)} on node ${one.node} are unknown. `));
     patch(count, `${format.plural(all, "connection")}.`,
       all > rows.length &&
         ` The busiest ${format.count(rows.length)} are listed: search to find others.`);
