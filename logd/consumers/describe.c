@@ -165,7 +165,12 @@ static struct groups_item item_of(struct groups *self, uint64_t group_id)
     struct hosted *hosted = groups_find(self, group_id);
     struct groups_item item = {.lag = unused_lag(self), .is_of_kafka = is_of_kafka(hosted)};
     struct group_numbers numbers = {0};
-    if (hosted != NULL) {
+    const struct uncommitted *uncommitted = uncommitted_find(self, group_id);
+    if (uncommitted != NULL && !uncommitted->counts_old) {
+        numbers.floor = uncommitted->first_new - 1;
+        item.lag =
+            removal_kept(self->stream, uncommitted->first_new, stream_stable_offset(self->stream));
+    } else if (hosted != NULL) {
         numbers = group_numbers(hosted->group);
         item.lag = group_lag(self, hosted, &numbers);
         item.in_flight = numbers.in_flight;

@@ -5,6 +5,7 @@
 #include "logd/consumers/body.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/removal.h"
 
 enum {
@@ -52,7 +53,7 @@ static bool search_page(struct groups *self, const struct match_search *search, 
     int error =
         search->hosted != NULL
             ? groups_read(self, search->hosted, at, end - 1, SEARCH_BYTES, &page, &unread_last)
-            : stream_read(self->stream, at, SEARCH_RECORDS, SEARCH_BYTES, &page, &unread_last);
+            : read_rate_scan(self->stream, at, SEARCH_RECORDS, SEARCH_BYTES, &page, &unread_last);
     if (error == ERR_REMOVED || error == ERR_CORRUPT) {
         watch->searched = unread_last + 1;
         return true;
@@ -110,7 +111,8 @@ uint64_t first_match_find(struct groups *self, uint64_t group_id)
     uint64_t hash = hash_bytes(groups_known_one(self, group_id).spec, 0);
     search.watch->searched = hash == search.watch->filter_hash ? search.watch->searched : 0;
     search.watch->filter_hash = hash;
-    if (!search_step(self, &search)) {
+    /* Reads from the object store cost money, so only questions cause them. */
+    if (!search_step(self, &search) && !stream_is_evicted(self->stream, search.watch->searched)) {
         keep_open(self, group_id);
     }
     return search.watch->is_found ? search.watch->searched : 0;

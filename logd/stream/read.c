@@ -645,12 +645,16 @@ int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)
     return 0;
 }
 
+bool stream_is_evicted(const struct stream *self, uint64_t offset)
+{
+    return chunks_is_evicted(self->logd->chunks, &self->id, offset);
+}
+
 int stream_find_expired(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)
 {
     *ret_offset = find_time_roughly(self, ts_us);
-    int error = chunks_is_evicted(self->logd->chunks, &self->id, *ret_offset)
-                    ? 0
-                    : stream_find_time(self, ts_us, ret_offset);
+    int error =
+        stream_is_evicted(self, *ret_offset) ? 0 : stream_find_time(self, ts_us, ret_offset);
     const struct offset_set *hidden = removal_hidden(self);
     if (error == 0 && ts_us <= self->last_ts_us && offset_set_has(hidden, *ret_offset - 1)) {
         /* These removed records may be young, and a reader may be among them. */

@@ -120,6 +120,9 @@ struct stream_ask {
 int stream_read_as(struct stream *self, struct stream_ask ask, struct stream_page *ret_page,
                    uint64_t *ret_corrupt_last);
 
+/* Is this record only in the object store? */
+bool stream_is_evicted(const struct stream *self, uint64_t offset);
+
 /* Find the first kept record with a time >= ts_us; the next offset if there is none. Returns 0,
  * ERR_CORRUPT, ERR_IO, or ERR_AGAIN as stream_read. */
 int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset);

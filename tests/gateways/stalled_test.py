@@ -7,7 +7,7 @@ from contextlib import closing
 from typing import Any
 
 from amqp_wire import Wire
-from confluent_kafka import Consumer  # type: ignore[import]
+from confluent_kafka import Consumer, TopicPartition  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, wait_for
 from kafka_commands_test import person, script
 from kafka_share_test import start
@@ -211,6 +211,18 @@ def test_a_kafka_group_that_has_never_committed_is_stalled_until_it_commits(node
         assert [value for _, value in series(node, "stalled", "fresh", "never")] == [1]
         consumer.commit(asynchronous=False)
         assert [value for _, value in series(node, "stalled", "fresh", "never")] == [0]
+
+
+def test_a_kafka_group_that_began_at_the_end_has_no_lag_in_a_quiet_partition(node: Node) -> None:
+    node.adminctl("stream", "ensure", "quiet", "--partitions", "2")
+    publish(node, "quiet", 3, "--partition", "1")
+    settings = {"bootstrap.servers": node.address("kafka"), "group.id": "late"}
+    with closing(Consumer(settings | {"enable.auto.commit": "false"})) as consumer:
+        consumer.commit(offsets=[TopicPartition("quiet", 0, 0)], asynchronous=False)
+        consumer.subscribe(["quiet"])
+        wait_for(lambda: not consumer.poll(0.1) and len(series(node, "members", "quiet", "late")) == 2)
+        for name in "lag_records", "oldest_age_seconds":
+            assert [value for _, value in series(node, name, "quiet", "late")] == [0, 0], name
 
 
 def test_a_kafka_group_is_found_by_its_own_name(node: Node) -> None:

@@ -27,7 +27,7 @@ enum {
     HURRY = 16,      /* so much shorter is the pause while groups come and go */
     ALL_MS = 600000, /* between two walks that name all groups */
     ALL_PER_RETENTION = 16,
-    UNCOMMITTED_ASKS = 1024, /* in one walk */
+    UNCOMMITTED_ASKS = 10000, /* in one walk */
     MEMBERS_MS = 5000, /* between two walks that name the groups which this node coordinates */
 };
 

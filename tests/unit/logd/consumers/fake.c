@@ -393,6 +393,13 @@ int read_rate_scan(struct stream *self, uint64_t offset, uint32_t records_max, u
     return read_rate_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
 }
 
+bool stream_is_evicted(const struct stream *self, uint64_t offset)
+{
+    (void) self;
+    (void) offset;
+    return false;
+}
+
 void read_rate_lend(struct stream *stream, bool is_lending)
 {
     (void) stream;
