@@ -65,8 +65,8 @@ static bool check_equal(struct survey *self, struct buf *why)
         const char *reason = !item.has_copy ? "it has no leader"
                              : item.next_offset < copy.source_end
                                  ? "it lacks records: the source is busy, or in a transaction"
-                                 : "its source is not known to be frozen. Run `adminctl stream "
-                                   "freeze` there, or stop all clients of Kafka or NATS";
+                                 : "its source may still change. At Kafka or NATS, stop all "
+                                   "clients; at Railgun, run `adminctl stream freeze`";
         survey_blame(why, item.name, problem.size != 0 ? problem : span_of(reason));
         if ((copy.diverged || copy.has_fork) && ctl_now_ms() >= self->retried_ms) {
             return false;

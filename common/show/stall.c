@@ -68,8 +68,9 @@ static void append_remedy(struct buf *out, const Railgun__GroupStall *stall, con
                    HINT("adminctl connection close %s", connection));
     }
     if (is_cause(stall, STALL_NO_MEMBER)) {
-        buf_append_text(out, "start a consumer; or if the group no longer reads this stream or "
-                             "topic, delete the group here, which leaves its other topics alone");
+        buf_append_text(out, "start a consumer; or if nothing will read these messages, delete "
+                             "the AMQP queue, or else the group. A Kafka group keeps its offsets "
+                             "in other topics");
     } else if (is_cause(stall, STALL_PAUSED)) {
         buf_printf(out, "resume the group: `%s`",
                    HINT("adminctl group resume %s %s", stream, group));
