@@ -26,7 +26,7 @@ def step(node: Node, number: int) -> str:
     text = re.split(r"(?m)^### \d\. ", PAGE.partition("\n## Roll back")[0])[number]
     commands = "".join(re.findall(r"```sh\n(.*?)```", text, re.S))
     assert commands, f"step {number} has no commands"
-    commands = commands.replace("PASSWORD@railgun1", f"{PASSWORD}@localhost")
+    commands = commands.replace("PASSWORD@node1.example.com", f"{PASSWORD}@localhost")
     return shell(node, commands.replace("/etc/rabbitmq", str(node.dir)))
 
 

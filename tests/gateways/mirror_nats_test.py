@@ -53,10 +53,11 @@ def test_a_program_continues_after_the_steps_of_the_manual(new: Node) -> None:
     (new.dir / "secret").write_text("user=mover\npassword=word\n")
     with nats_server() as old:
         page = page.replace("nats1:4222", old).replace("nats.secret", str(new.dir / "secret"))
-        first, *others = map(shlex.split, re.findall(r"(?m)^adminctl (mirror .*)$", page))
+        dry_run, first, *others = map(shlex.split, re.findall(r"(?m)^adminctl (mirror .*)$", page))
         peers = Peer(old), Peer(new.address("nats"))
         new.javascript("mirror_nats.mjs", old, "before")
         streams = peers[0].api("STREAM.NAMES")["streams"]
+        new.adminctl(*dry_run)
         new.adminctl(*first)
         for stream in streams:
             catch_up(*peers, stream)
