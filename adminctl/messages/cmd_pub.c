@@ -18,6 +18,7 @@
 #include "common/base/hint.h"
 #include "common/base/str.h"
 #include "common/gateways/timer_table.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -190,6 +191,38 @@ static int try_once(struct pub *self, const struct pub_lines *some, const struct
                : result;
 }
 
+/* Does the stream have these lines at the expected offset? If its records cannot be read, that is
+ * assumed only for --once, which requires that nobody else publishes. */
+static bool has_lines(struct pub *self, const struct pub_lines *some,
+                      const struct rg_expect *expect)
+{
+    struct rg_reader *reader __attribute__((cleanup(rg_reader_close))) = NULL;
+    const struct rg_start start = {RG_START_OFFSET, expect->next_offset};
+    int result = rg_reader_open_pinned(self->ctl->client, pub_address(self), expect->stream_id,
+                                       start, NULL, &reader);
+    struct span rest = some->records;
+    for (size_t i = 0; i < some->count; i++) {
+        struct rg_record stored;
+        struct batch_record line = {0};
+        if (result < 0 || rg_reader_next(reader, (uint32_t) self->ctl->timeout_ms, &stored) < 0 ||
+            stored.offset != expect->next_offset + i) {
+            return !self->is_import;
+        }
+        if (self->is_import) {
+            (void) batch_next(&rest, &line); /* this program has encoded `count` records */
+        } else {
+            line.payload =
+                span_make(some->messages[i].payload.data, some->messages[i].payload.size);
+            line.key = span_make(some->messages[i].key.data, some->messages[i].key.size);
+        }
+        if (!span_equal(line.payload, span_make(stored.payload.data, stored.payload.size)) ||
+            !span_equal(line.key, span_make(stored.key.data, stored.key.size))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Store the messages at the offset in *ud, and repeat until they are certainly stored. */
 static int send_once(struct pub *self, void *ud, const struct pub_lines *some)
 {
@@ -227,7 +260,8 @@ static int send_once(struct pub *self, void *ud, const struct pub_lines *some)
             return 0;
         }
         self->repeated++;
-        if (may_be_stored && end.next_offset == expect->next_offset + count) {
+        if (may_be_stored && end.next_offset == expect->next_offset + count &&
+            has_lines(self, some, expect)) {
             published = (struct rg_published){.base_offset = expect->next_offset,
                                               .count = (uint32_t) count};
             break;
