@@ -428,7 +428,7 @@ static void look_at_node(const char *run_dir, struct disk_state *state)
         state->node = identity.self.node;
         state->cluster_port = identity.self.port;
     }
-    if (access(run_dir, F_OK) == 0 && bus_dir_open(&dir, run_dir) == 0) {
+    if (bus_dir_open(&dir, run_dir) == 0) {
         state->is_running =
             bus_dir_is_locked(&dir, "raftd-0", false) || bus_dir_is_locked(&dir, "frontd-0", false);
         bus_dir_close(&dir);

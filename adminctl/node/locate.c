@@ -64,7 +64,7 @@ static void read_lock(struct place *self, size_t daemon, const char *name)
 static void find_daemons(struct place *self)
 {
     struct bus_dir dir;
-    if (access(self->run, F_OK) < 0 || bus_dir_open(&dir, self->run) < 0) {
+    if (bus_dir_open(&dir, self->run) < 0) {
         return;
     }
     for (size_t i = 0; i < NODE_DAEMONS; i++) {
@@ -133,7 +133,7 @@ void place_put_pids(const struct place *self, const char *name, struct buf *out)
     struct bus_dir dir;
     bool is_kind = strchr(name, '-') == NULL;
     unsigned found = 0;
-    if (access(self->run, F_OK) < 0 || bus_dir_open(&dir, self->run) < 0) {
+    if (bus_dir_open(&dir, self->run) < 0) {
         return;
     }
     for (unsigned instance = 0; instance < (is_kind ? SCALE_MAX : 1); instance++) {

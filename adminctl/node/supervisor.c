@@ -270,7 +270,7 @@ static void look_for_old_tierd(struct supervisor *self)
     struct bus_dir dir;
     const char *run = STR_FORMAT(NODE_PATH_MAX, "%s/run", self->options->dir);
     self->has_old_tierd = false;
-    if (access(run, F_OK) == 0 && bus_dir_open(&dir, run) == 0) {
+    if (bus_dir_open(&dir, run) == 0) {
         self->has_old_tierd = bus_dir_is_locked(&dir, "tierd-0", false);
         bus_dir_close(&dir);
     }

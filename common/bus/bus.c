@@ -135,7 +135,7 @@ int bus_open(const struct bus_options *options, struct loop *loop,
     struct bus_dir dir = {.fd = -1};
 
     INVARIANT(bus_name_check(span_of(options->name)) == 0);
-    int rc = bus_dir_open(&dir, options->run_dir);
+    int rc = bus_dir_make(&dir, options->run_dir);
     if (rc < 0) {
         return rc;
     }

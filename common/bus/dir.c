@@ -20,13 +20,18 @@
 
 enum { BUS_DIR_BACKLOG = 1024, BUS_DIR_FILE_MAX = 80 };
 
-int bus_dir_open(struct bus_dir *self, const char *path)
+int bus_dir_make(struct bus_dir *self, const char *path)
 {
     if (mkdir(path, 0750) == 0) {
         (void) chmod(path, 0750); /* independent of the umask; we own the directory */
     } else if (errno != EEXIST) {
         return err_from_errno(errno);
     }
+    return bus_dir_open(self, path);
+}
+
+int bus_dir_open(struct bus_dir *self, const char *path)
+{
     self->fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (self->fd < 0) {
         return err_from_errno(errno);

@@ -13,9 +13,11 @@ struct bus_dir {
     int fd; /* O_PATH; -1: not open */
 };
 
-/* Open the directory; create it (0750) if it is missing. Returns 0; ERR_NOT_FOUND if its parent
- * directory is missing; ERR_IO; or ERR_STORAGE_FULL. */
+/* Open the directory. Returns 0, ERR_NOT_FOUND or ERR_IO. */
 int bus_dir_open(struct bus_dir *self, const char *path);
+/* The same, but first create the directory (0750) if only the directory itself is missing. Call it
+ * only at a daemon's start: later, a missing directory means that its disk has gone. */
+int bus_dir_make(struct bus_dir *self, const char *path);
 void bus_dir_close(struct bus_dir *self);
 
 /* Append the name's endpoint: "ipc://RUN_DIR/<name>.sock" or, if this is too long for a socket

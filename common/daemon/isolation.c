@@ -113,7 +113,7 @@ static void allow_needs(const struct allowed *self, const struct isolation_needs
 {
     struct bus_dir run;
     const char *disk = disk_folder();
-    if (bus_dir_open(&run, needs->run_dir) == 0) {
+    if (bus_dir_make(&run, needs->run_dir) == 0) {
         bus_dir_close(&run);
     }
     (void) fs_make_dirs(needs->data_dir); /* whoever writes there reports the failure */

@@ -492,7 +492,7 @@ int listener_open_socket(struct frontd *frontd, listener_accepted_fn *on_accepte
     const char *name = STR_FORMAT(32, "clients-%" PRIu64, conf->instance);
     LOCAL_BUF(path);
     buf_printf(&path, "%s/%s.sock", conf->run_dir, name);
-    int result = bus_dir_open(&dir, conf->run_dir);
+    int result = bus_dir_make(&dir, conf->run_dir);
     self->fd = result == 0 ? bus_dir_listen(&dir, name) : result;
     result = self->fd < 0 ? self->fd : 0;
     bus_dir_close(&dir);

@@ -17,6 +17,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/bus/dir.h"
 
 #include "tests/lib/test.h"
@@ -317,4 +318,14 @@ TEST(asking_never_stands_in_the_way_of_a_daemon_that_starts)
     }
     end(asker);
     bus_dir_close(&own);
+}
+
+TEST(opening_does_not_create_a_directory_whose_disk_has_gone)
+{
+    struct bus_dir dir;
+    const char *path = STR_FORMAT(512, "%s/run", test_folder());
+    ck_assert_int_eq(bus_dir_open(&dir, path), ERR_NOT_FOUND);
+    ck_assert_int_ne(access(path, F_OK), 0);
+    ck_assert_int_eq(bus_dir_make(&dir, path), 0);
+    bus_dir_close(&dir);
 }
