@@ -14,7 +14,7 @@ from pathlib import Path
 import railgun_build
 from dist_libraries import Sysroot, check_symbols
 
-BYTES_MAX = 25_000_000
+BYTES_MAX = 27_000_000
 SERVER = Path("sdk/server")
 SERVER_METADATA = """\
 Metadata-Version: 2.1
