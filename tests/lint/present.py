@@ -1,4 +1,4 @@
-"""Check that the manual describes today's product: only upgrade.md names levels and old versions.
+"""Check that only the pages about upgrades name levels and old versions.
 
 Usage: present.py [PAGE...]
 """
@@ -11,6 +11,7 @@ from pathlib import Path
 from links import LINK
 
 UPGRADE = Path("docs/operate/upgrade.md")
+DETAILS = Path("docs/reference/upgrade-details.md")
 LEVEL = re.compile(r"(?<!API )\blevels?\s+[2-9]\b|\bcluster('s)?\s+levels?\b", re.I)
 VERSION = re.compile(r"(?<![\w.])0\.\d+\.\d+(?!\.?\d)")
 # Release notes have versions as headings, and a measurement names what was measured.
@@ -29,13 +30,13 @@ def problems(page: Path) -> Iterator[str]:
     versions = [found for found in VERSION.finditer(text) if found[0] in old_versions()]
     for found in (*LEVEL.finditer(text), *versions):
         line = text.count("\n", 0, found.start()) + 1
-        yield f"{page}:{line}: '{' '.join(found[0].split())}' belongs in {UPGRADE}"
+        yield f"{page}:{line}: '{' '.join(found[0].split())}' belongs in {DETAILS}"
 
 
 def main(names: list[str]) -> int:
     """Print what is wrong. Return 1 if anything is."""
     patterns = names or ["*.md", "docs/**/*.md", "sdk/*/README.md"]
-    pages = {page for pattern in patterns for page in Path().glob(pattern)} - {UPGRADE}
+    pages = {page for pattern in patterns for page in Path().glob(pattern)} - {UPGRADE, DETAILS}
     wrong = [problem for page in sorted(pages) for problem in problems(page)]
     for problem in wrong:
         print(problem)
