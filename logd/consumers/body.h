@@ -213,13 +213,13 @@ struct groups {
     struct inactive inactive;
     struct txns txns;
     struct news news;
-    struct match_searches searches;
-    struct queue *queue;        /* NULL: it has none with a position */
-    struct hash64 *unused;      /* see unused.c; NULL: none */
-    struct hash64 *uncommitted; /* by ID: struct uncommitted; NULL: there was none yet */
-    struct hash64 *leases;      /* members with a lease, by its number; NULL: there was none yet */
-    size_t attach_count;
-    size_t sync_count;
+    struct match_searches *searches; /* see first_match.c; NULL: none is open */
+    struct queue *queue;             /* NULL: it has none with a position */
+    struct hash64 *unused;           /* see unused.c; NULL: none */
+    struct hash64 *uncommitted;      /* by ID: struct uncommitted; NULL: there was none yet */
+    struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
+    uint32_t attach_count;
+    uint32_t sync_count;
     size_t ending_count;          /* members with an end_ticket */
     size_t member_count;          /* members with a link */
     size_t saved_bytes;           /* size of the last groups_save */

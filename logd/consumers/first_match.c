@@ -16,6 +16,13 @@ enum {
     PATIENCE_MS = 10000, /* for records that cannot be read now */
 };
 
+/* Exists only while a search is open. */
+struct match_searches {
+    struct ranges *open; /* IDs of the groups whose search goes on */
+    uint64_t step_at_ms;
+    uint64_t until_ms; /* the searches are given up if no record can be read before this time */
+};
+
 struct match_search {
     struct hosted *hosted;           /* NULL: the group has no position */
     struct stall_watch *watch;       /* NULL: there is no such group */
@@ -82,20 +89,31 @@ static bool search_step(struct groups *self, const struct match_search *search)
         if (pages == SEARCH_PAGES || !search_page(self, search, end)) {
             return false;
         }
-        self->searches.until_ms = groups_now_ms(self) + PATIENCE_MS;
+        if (self->searches != NULL) {
+            self->searches->until_ms = groups_now_ms(self) + PATIENCE_MS;
+        }
     }
 }
 
 static void keep_open(struct groups *self, uint64_t group_id)
 {
-    struct match_searches *searches = &self->searches;
-    if (searches->open == NULL) {
-        *searches = (struct match_searches){.open = ranges_new(),
-                                            .step_at_ms = groups_now_ms(self) + STEP_PAUSE_MS,
-                                            .until_ms = groups_now_ms(self) + PATIENCE_MS};
+    if (self->searches == NULL) {
+        uint64_t now_ms = groups_now_ms(self);
+        self->searches = MEM_NEW(struct match_searches);
+        *self->searches = (struct match_searches){.open = ranges_new(),
+                                                  .step_at_ms = now_ms + STEP_PAUSE_MS,
+                                                  .until_ms = now_ms + PATIENCE_MS};
         logd_mark_dirty(stream_logd(self->stream), self->stream);
     }
-    ranges_set(searches->open, group_id, group_id, 0);
+    ranges_set(self->searches->open, group_id, group_id, 0);
+}
+
+void first_match_stop(struct groups *self)
+{
+    if (self->searches != NULL) {
+        ranges_destroy(&self->searches->open);
+        MEM_FREE(self->searches);
+    }
 }
 
 uint64_t first_match_find(struct groups *self, uint64_t group_id)
@@ -120,15 +138,15 @@ uint64_t first_match_find(struct groups *self, uint64_t group_id)
 
 uint64_t first_match_turn(struct groups *self)
 {
-    struct match_searches *searches = &self->searches;
+    struct match_searches *searches = self->searches;
     struct range group_ids;
-    if (searches->open == NULL) {
+    if (searches == NULL) {
         return UINT64_MAX;
     }
     uint64_t now_ms = groups_now_ms(self);
     if (!ranges_lowest(searches->open, &group_ids) || now_ms >= searches->until_ms ||
         !stream_leads(self->stream)) {
-        ranges_destroy(&searches->open);
+        first_match_stop(self);
         return UINT64_MAX;
     }
     if (now_ms >= searches->step_at_ms) {

@@ -7,14 +7,6 @@
 #include <stdint.h>
 
 struct groups;
-struct ranges;
-
-/* Part of struct groups. */
-struct match_searches {
-    struct ranges *open; /* IDs of the groups whose search goes on; NULL: none */
-    uint64_t step_at_ms;
-    uint64_t until_ms; /* the searches are given up if no record can be read before this time */
-};
 
 /* Return the first offset from `at` on that has a record. */
 uint64_t groups_kept_from(const struct groups *self, uint64_t at);
@@ -22,5 +14,7 @@ uint64_t groups_kept_from(const struct groups *self, uint64_t at);
 uint64_t first_match_find(struct groups *self, uint64_t group_id);
 /* Continue an open search. Returns when to call this function again. */
 uint64_t first_match_turn(struct groups *self);
+/* Give up all open searches. */
+void first_match_stop(struct groups *self);
 
 #endif

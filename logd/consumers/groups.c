@@ -191,7 +191,7 @@ void groups_destroy(struct groups **self)
     agenda_release(&groups->agenda);
     news_drop_parcels(&groups->news, UINT64_MAX);
     memory_groups_release(&groups->memory_groups);
-    ranges_destroy(&groups->searches.open);
+    first_match_stop(groups);
     ranges_destroy(&groups->dropped);
     ranges_destroy(&groups->drops_wanted);
     offset_set_release(&groups->finished.handled);
