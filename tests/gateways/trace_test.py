@@ -207,11 +207,12 @@ def test_time_bounds_the_search_and_pages_lose_no_match(node: Node) -> None:
     # Each page is overtaken by more matches than a page holds, and the search must still end.
     query, pages = {"value": "needle", "payload": "true", "stream": "hay"}, []
     while not pages or "cursor" in pages[-1]:
-        assert len(pages) < 200
+        assert len(pages) < 50
+        node.adminctl("pub", "hay", stdin=("needle" + "x" * 120 + "\n") * 2000)
         query |= {"cursor": pages[-1]["cursor"]} if pages else {}
         url = f"http://127.0.0.1:{port}/v1/trace?{urlencode(query)}"
         pages.append(json.loads(run("curl", "-sf", "--noproxy", "*", url)))
-        node.adminctl("pub", "hay", stdin=("needle" + "x" * 120 + "\n") * 2000)
+    assert sum(len(page["records"]) for page in pages) >= len(wanted) + 2000
 
 
 def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:
