@@ -13,7 +13,7 @@ enum {
     EARNED_BYTES_MAX = 8 << 20,
     TURN_BYTES_MAX = 4 << 20, /* with what streams have earned */
     SAVED_MS = 20,            /* readers may make up for a pause of this length */
-    REST_TIMES = 4, /* beside busy publishers, searches rest so much longer than they read */
+    REST_TIMES = 12, /* beside busy publishers, searches rest so much longer than they read */
     REST_MS_MAX = 100,
 };
 

@@ -1,7 +1,7 @@
 /* read_rate: shares the node between clients that read older records and those that write new ones.
  * While there are new records, each turn of the loop reads only a few older ones, and the limit of
  * read_limit.h holds. A stream's own new records earn it more, so that its consumers catch up.
- * Beside busy publishers, searches for a text get only a fifth of the loop's time. */
+ * Beside busy publishers, searches for a text get less than a tenth of the loop's time. */
 #ifndef LOGD_STREAM_READ_RATE_H
 #define LOGD_STREAM_READ_RATE_H
 
