@@ -269,7 +269,9 @@ static int send_once(struct pub *self, void *ud, const struct pub_lines *some)
         if (is_wrong && (may_be_stored || !self->is_import)) {
             pub_note_failure(self, line, count,
                              may_be_stored ? RG_ERR_TIMEOUT : RG_ERR_WRONG_OFFSET,
-                             "somebody else publishes to the stream");
+                             may_be_stored ? "somebody else publishes to the stream, or the stored "
+                                             "records cannot be read to compare them"
+                                           : "somebody else publishes to the stream");
             return 0;
         }
         if (is_wrong) {

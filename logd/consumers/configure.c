@@ -129,11 +129,13 @@ static int wanted_propose(struct groups *self, struct wanted *wanted)
         return groups_is_opening(self, wanted->group_id) ? ERR_AGAIN : 0;
     }
     const struct group_state *state = group_replicated(hosted->group);
-    if (wanted->revision < hosted->spec_revision) {
+    bool is_outdated = wanted->revision < hosted->spec_revision;
+    if (hosted->configs == 0 &&
+        (is_outdated || span_equal(buf_span(&state->spec), buf_span(&wanted->spec)))) {
+        group_expect_dead_letters(hosted->group, GROUP_DLQ_AS_APPLIED);
         return 0;
     }
-    if (hosted->configs == 0 && span_equal(buf_span(&state->spec), buf_span(&wanted->spec))) {
-        group_expect_dead_letters(hosted->group, GROUP_DLQ_AS_APPLIED);
+    if (is_outdated) {
         return 0;
     }
     bool has_dlq = group_limits_dlq_stream(buf_span(&wanted->spec)).size != 0;

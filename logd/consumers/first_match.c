@@ -90,6 +90,7 @@ static bool search_step(struct groups *self, const struct match_search *search)
             return false;
         }
         if (self->searches != NULL) {
+            self->searches->step_at_ms = groups_now_ms(self) + STEP_PAUSE_MS;
             self->searches->until_ms = groups_now_ms(self) + PATIENCE_MS;
         }
     }
@@ -149,10 +150,10 @@ uint64_t first_match_turn(struct groups *self)
         first_match_stop(self);
         return UINT64_MAX;
     }
+    /* A step that could read nothing is repeated without a pause, when it is the stream's turn. */
     if (now_ms >= searches->step_at_ms) {
-        searches->step_at_ms = now_ms + STEP_PAUSE_MS;
         (void) ranges_clear_range(searches->open, group_ids.first, group_ids.first);
         (void) first_match_find(self, group_ids.first); /* the next question gets the result */
     }
-    return searches->step_at_ms;
+    return searches->step_at_ms > now_ms ? searches->step_at_ms : now_ms + STEP_PAUSE_MS;
 }

@@ -65,7 +65,7 @@ void groups_tell_outdated(struct groups *self, uint64_t first_offset)
 static void give_up_spent(struct groups *self, struct hosted *hosted, uint64_t *left)
 {
     struct group *group = hosted->group;
-    bool has_dead_letters = group_replicated(group)->limits.dlq.is_on;
+    bool has_dead_letters = group_has_dlq(group);
     struct group_member stand_in;
     struct group_again spent;
     groups_tick(self, hosted);

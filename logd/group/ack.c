@@ -240,7 +240,7 @@ static void group_do(struct group *self, struct group_member *member, const stru
         }
         break;
     case GROUP_REJECT:
-        if (!deaths_have_stream(self) && !group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ)) {
+        if (!group_has_dlq(self) && !group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ)) {
             ack_results_add(results, first, last, ERR_BAD_CONFIG);
             break;
         }

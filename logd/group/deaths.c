@@ -83,7 +83,7 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
     group_breaker_note(&deaths->breaker, &self->state.limits.dlq, self->now_ms, count, count);
 }
 
-bool deaths_have_stream(const struct group *self)
+bool group_has_dlq(const struct group *self)
 {
     return self->deaths.change == GROUP_DLQ_AS_APPLIED ? self->state.limits.dlq.is_on
                                                        : self->deaths.change == GROUP_DLQ_COMES;
@@ -92,7 +92,7 @@ bool deaths_have_stream(const struct group *self)
 void deaths_die(struct group *self, uint64_t first, uint64_t last, uint32_t reason)
 {
     if (group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ) && !self->state.limits.dlq.is_on &&
-        !deaths_have_stream(self) && reason != RAILGUN__DEAD__REASON__NONE) {
+        !group_has_dlq(self) && reason != RAILGUN__DEAD__REASON__NONE) {
         self->deaths.discarded += range_length(first, last);
         group_count_as_acked(self, first, last);
         group_head_moved(self);

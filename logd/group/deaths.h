@@ -49,6 +49,8 @@ uint64_t group_dying_lowest(const struct group *self);
 /* Tell the group of its newest configuration, which decides whether rejections are accepted. A share
  * group discards nothing while the newest or the applied configuration has a dead-letter stream. */
 void group_expect_dead_letters(struct group *self, enum group_dlq_change change);
+/* Does the newest configuration have a dead-letter stream? */
+bool group_has_dlq(const struct group *self);
 /* How many messages has a share group discarded since the last call? */
 uint64_t group_take_discarded(struct group *self);
 /* Call after acknowledgements: messages too far behind become dead letters (DISTANCE). */
@@ -89,8 +91,6 @@ void deaths_acked(struct group *self, uint64_t first, uint64_t last);
 /* Append changes up to `size_max`, at least one if there is any. Returns the bytes appended. */
 size_t deaths_encode(const struct group *self, struct buf *out, size_t size_max);
 void deaths_proposed(struct group *self, size_t bytes, bool has_seek);
-/* Does the newest configuration have a dead-letter stream? */
-bool deaths_have_stream(const struct group *self);
 /* Must the group wait for the dead-letter stream? */
 bool deaths_hold_up(const struct group *self);
 /* The messages [first, last] come back from a member, with `more` failures that are not counted
