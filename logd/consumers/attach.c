@@ -59,7 +59,7 @@ static struct member *attach_member(struct groups *self, struct attach *attach,
     if (!attach->ask.is_new_channel) {
         aways_undo_lease(self, hosted, attach->comeback.token, attach->ask.return_ms);
     }
-    struct member *member = away_return(self, hosted, &attach->comeback);
+    struct member *member = away_return(self, hosted, &attach->comeback, attach->ask.transactional);
     *ret_is_kept = member != NULL;
     if (member == NULL) {
         member = member_new(self, hosted, span_of(attach->name));

@@ -420,8 +420,10 @@ static struct ranges *ranges_of(struct view_list list)
 
 static struct group_return said_of(const struct comeback_view *comeback, uint64_t unsure_end)
 {
-    return (struct group_return){ranges_of(comeback->held), ranges_of(comeback->done),
-                                 comeback->nacks, unsure_end};
+    return (struct group_return){.held = ranges_of(comeback->held),
+                                 .done = ranges_of(comeback->done),
+                                 .nacks = comeback->nacks,
+                                 .unsure_end = unsure_end};
 }
 
 static void said_release(struct group_return *said)
@@ -454,7 +456,7 @@ static bool may_go_on(const struct member *member, const struct comeback_view *c
 }
 
 struct member *away_return(struct groups *self, struct hosted *hosted,
-                           const struct comeback_view *comeback)
+                           const struct comeback_view *comeback, bool is_transactional)
 {
     struct member *member = token_find(self, comeback->token);
     if (member == NULL || member->hosted != hosted) {
@@ -472,6 +474,7 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
         absence_begin(member);
     }
     struct group_return said = said_of(comeback, member->away.unsure_end);
+    said.is_transactional = is_transactional;
     uint64_t acked = member->share.acked;
     groups_tick(self, hosted);
     absence_end(member);

@@ -72,7 +72,7 @@ void aways_log_applied(struct groups *self, uint64_t token);
 void away_begin(struct member *member);
 /* Returns the member to which this consumer returns, without a link; NULL: it needs a new one. */
 struct member *away_return(struct groups *self, struct hosted *hosted,
-                           const struct comeback_view *comeback);
+                           const struct comeback_view *comeback, bool is_transactional);
 /* Is this new member as good as the one to which its consumer wanted to return? */
 bool away_has_lost_nothing(const struct member *member, const struct comeback_view *comeback);
 /* frontd repeats an attach whose answer it has missed. Destroy the member that the earlier attempt

@@ -150,6 +150,24 @@ static uint64_t first_unnamed(const struct ranges *map, const struct group_retur
     return UINT64_MAX;
 }
 
+/* In strict order, an acknowledgement has covered the earlier messages, except replayed ones. The
+ * consumer may still name them as held, because their own Ack has no answer yet. If they stayed
+ * open, the next active member would get them without the later ones. */
+static void cover_earlier(const struct group *self, const struct group_return *said)
+{
+    struct range highest;
+    if (!ranges_highest(said->done, &highest)) {
+        return;
+    }
+    struct range rest = {.first = self->floor + 1, .last = highest.first - 1};
+    for (struct range part; patch_next_run(said->held, &rest, &part); rest.first = part.last + 1) {
+        if (!group_is_reopened(self, part.first, part.last, &part.last)) {
+            ranges_clear_range(said->held, part.first, part.last);
+            ranges_set(said->done, part.first, part.last, 0);
+        }
+    }
+}
+
 /* An open message that the consumer does not name comes again. In strict order, so do all later
  * ones. */
 static void undo_after_gap(const struct group *self, const struct group_member *member,
@@ -280,6 +298,9 @@ bool group_return(struct group *self, struct group_member *member, const struct 
     }
     RANGE_EACH (run, said->held) {
         ranges_clear_range(said->done, run.first, run.last);
+    }
+    if (exclusive_is_strict(self) && !said->is_transactional) {
+        cover_earlier(self, said);
     }
     if (said->unsure_end != 0) {
         believe(self, member, said->done, said->unsure_end, false);

@@ -14,6 +14,7 @@ enum { RETURN_MS = 10000, SHARED = 0, EXCLUSIVE = 1, KEYED = 2 };
 
 static uint32_t mode;
 static uint32_t priority;
+static bool is_transactional;
 static bool is_plain; /* the member sends no Extend.busy, so its Holder is not noted at once */
 
 static void ask(struct bus_link *link, uint64_t credit, struct comeback_view comeback)
@@ -23,7 +24,7 @@ static void ask(struct bus_link *link, uint64_t credit, struct comeback_view com
                .group = span_of("workers"), WITH_MESSAGE(spec, group_spec, WITH(mode, mode)),
                .takes_skips = true, .tells_busy = !is_plain, .credit_messages = credit,
                .credit_bytes = 100 * credit * FAKE_RECORD, .return_ms = RETURN_MS,
-               .priority = priority, .comeback_view = &comeback);
+               .priority = priority, .transactional = is_transactional, .comeback_view = &comeback);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, 1024, buf_span(&meta), true);
     fake.sent_seen = fake.sent_count;
@@ -132,9 +133,24 @@ TEST(in_strict_order_all_that_follows_a_lost_acknowledgement_comes_again)
     ck_assert_uint_eq(held_by(&talk_front), 3);
 }
 
+/* frontd names the messages of an unanswered sync Ack as held, but a later Ack was answered. If they
+ * stayed open, the next active member would get offset 1, and then offset 4. */
+TEST(in_strict_order_a_later_acknowledgement_covers_the_messages_of_an_unanswered_one)
+{
+    uint64_t token = begin(EXCLUSIVE);
+    talk_publish(3);
+    fake_settle();
+    fake_restart(fake.log_count);
+    ck_assert(
+        is_kept((struct comeback_view){.token = token, RANGE(held, 1, 1), RANGE(done, 2, 3)}));
+    ck_assert_uint_eq(held_by(&talk_front), 0);
+    ck_assert_uint_eq(talk_info(GROUP_INFO__FLOOR), 3);
+}
+
 /* The acknowledgements of a transactional consumer cover no earlier messages. */
 TEST(in_strict_order_an_acknowledgement_counts_after_a_message_that_is_kept)
 {
+    is_transactional = true;
     uint64_t token = begin(EXCLUSIVE);
     talk_publish(3);
     fake_settle();
