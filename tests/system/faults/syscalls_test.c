@@ -138,9 +138,11 @@ TEST_WITHIN(nothing_after_a_failed_sync_is_acknowledged, 60)
 
 TEST_WITHIN(a_failed_sync_under_load_loses_nothing_acknowledged, 60)
 {
+    /* Each thread counts its own calls. If only the preparation of the next file met ENOSPC, logd
+     * would rightly go on with a full disk. */
     static const char *const injections[] = {"fdatasync:error=EIO:when=10+",
                                              "pwritev:error=EIO:when=7+",
-                                             "pwritev:error=ENOSPC:when=7+"};
+                                             "pwritev:error=ENOSPC:when=1+"};
     if (!node_can_trace()) {
         return;
     }
