@@ -46,8 +46,9 @@ void group_blame(struct group *self, struct span error, struct span consumer);
 uint64_t group_dying_count(const struct group *self);
 /* The lowest of those; 0: there is none. */
 uint64_t group_dying_lowest(const struct group *self);
-/* Tell the group of its newest configuration, which decides whether rejections are accepted. A share
- * group discards nothing while the newest or the applied configuration has a dead-letter stream. */
+/* Tell the group of its newest configuration, which decides whether rejections are accepted.
+ * A share group discards nothing while the newest or the applied configuration has a dead-letter
+ * stream. */
 void group_expect_dead_letters(struct group *self, enum group_dlq_change change);
 /* Does the newest configuration have a dead-letter stream? */
 bool group_has_dlq(const struct group *self);

@@ -29,7 +29,7 @@ struct group_return {
     /* An earlier leader may have given it messages below this offset without logging that; 0: this
      * leader knows what it holds. */
     uint64_t unsure_end;
-    bool is_transactional; /* then its acknowledgements cover no earlier messages */
+    bool is_transactional; /* such a consumer's acknowledgements cover no earlier messages */
 };
 /* The member is back, without credit. It gives back all that it does not name. Returns false if it
  * cannot go on without breaking the group's order: then it must leave. */

@@ -133,8 +133,8 @@ TEST(in_strict_order_all_that_follows_a_lost_acknowledgement_comes_again)
     ck_assert_uint_eq(held_by(&talk_front), 3);
 }
 
-/* frontd names the messages of an unanswered sync Ack as held, but a later Ack was answered. If they
- * stayed open, the next active member would get offset 1, and then offset 4. */
+/* frontd names the messages of an unanswered sync Ack as held, but a later Ack was answered.
+ * If the held messages stayed open, the next active member would get offset 1, then offset 4. */
 TEST(in_strict_order_a_later_acknowledgement_covers_the_messages_of_an_unanswered_one)
 {
     uint64_t token = begin(EXCLUSIVE);
