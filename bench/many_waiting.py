@@ -1,5 +1,5 @@
 """Rows for scale.py, like those of many_things.py: groups whose waiting messages cannot simply be
-delivered in order, and tables."""
+delivered in order, streams that remove acknowledged records, and tables."""
 import functools
 import itertools
 import random
@@ -11,6 +11,7 @@ from plain_clients import Message, Native
 
 HOUR_MS = 3_600_000
 STREAM, GROUP, KEYED = 1, 2, 2  # the kinds of Ensure, and a group's mode
+ACKED, INTEREST = 1, 2  # retentions
 
 
 def publish_all(node: Node, records: Iterable[Message], stream: str = "busy") -> None:
@@ -88,6 +89,23 @@ def paced_groups(node: Node, ranges: list[range]) -> Steps:
         yield lambda: node.pass_record(member)
 
 
+def filtered_groups(retention: int, node: Node, ranges: list[range]) -> Steps:
+    """Each group has a member, and a filter of its own. A record goes when it is acknowledged."""
+    def step(count: int) -> None:
+        publish_all(node, [{1: PAYLOAD, 3: f"job.new.{chance.randrange(count)}"}], "jobs")
+        channel, offsets = delivery(link)
+        link.call(plain.ACK, {1: offsets, 4: 1}, channel)  # waits for the log
+
+    chance, link = random.Random(1), node.native()
+    node.link.call(plain.ENSURE, {1: STREAM, 2: "jobs", 6: {8: retention, 21: 1}})
+    for numbers in ranges:
+        node.link.call_all(plain.ENSURE, [
+            {1: GROUP, 2: "jobs", 3: f"g{n}", 7: {61: f"job.*.{n}"}} for n in numbers])
+        for number in numbers:
+            node.join(link, "jobs", f"g{number}", number + 1)
+        yield functools.partial(step, numbers.stop)
+
+
 def table_keys(node: Node, ranges: list[range]) -> Steps:
     """Each key expires at another time. In a step, one key is set and another is read."""
     def record(number: int) -> Message:
@@ -112,5 +130,9 @@ THINGS: dict[str, tuple[str, int, str, Callable[[Node, list[range]], Steps]]] = 
     "holes": ("delayed messages between finished ones", 900, "nats", holes),
     "blocked": ("blocked keys of the group", 400, "nats", blocked_keys),
     "paced": ("groups that wait for their rate", 20, "nats", paced_groups),
+    "queue-filters": ("filtered groups of the work queue", 50, "nats",
+                      functools.partial(filtered_groups, ACKED)),
+    "interest-filters": ("filtered groups of the interest stream", 50, "nats",
+                         functools.partial(filtered_groups, INTEREST)),
     "table": ("keys of the table, with TTLs", 2000, "nats", table_keys),
 }

@@ -7,9 +7,8 @@
 #include "logd/stream/removal.h"
 
 enum {
-    FEW_GROUPS = 16, /* so many are always due: their positions are exact, which costs little */
-    ALL_MS = 1000,   /* or one for each sleeping group: each writes its position to the log */
-    BUCKETS = 1021,
+    FEW_GROUPS = 16,     /* so many are always due: their positions are exact, which costs little */
+    ALL_MS = 1000,       /* or one for each sleeping group: each writes its position to the log */
     TRIES_MAX = 1000000, /* keys and filters that one call looks at */
 };
 
@@ -34,7 +33,7 @@ void agenda_init(struct agenda *self)
 void agenda_release(struct agenda *self)
 {
     heap_release(&self->timers);
-    mem_free(self->sleepers);
+    filter_index_destroy(&self->sleepers);
 }
 
 static bool has_few(const struct groups *groups)
@@ -47,6 +46,7 @@ static void item_leave(struct agenda *self, struct agenda_item *item)
     if (item->state == AGENDA_SLEEPS) {
         item->unwanted_end = self->seen;
         self->sleeper_count--;
+        filter_index_remove(self->sleepers, &item->place);
     }
     list_remove(&item->node);
     item->state = AGENDA_WAITS;
@@ -72,58 +72,42 @@ void agenda_add(struct groups *groups, struct hosted *hosted)
 
 /* --- groups with a filter --- */
 
-static uint32_t hash_step(uint32_t hash, uint8_t byte)
+static void fall_asleep(struct agenda *self, struct hosted *hosted)
 {
-    return hash * 131 + byte;
-}
-
-/* The hash of the words with which all wanted keys begin. Several matchers count as no words. */
-static uint32_t hash_of_filter(struct span filter)
-{
-    uint32_t hash = 0;
-    uint32_t of_words = 0;
-    bool is_literal = true;
-    for (size_t i = 0; i < filter.size; i++) {
-        uint8_t byte = filter.data[i];
-        if (byte == ',' || byte == ' ') {
-            return 0;
-        }
-        is_literal = is_literal && byte != '*' && byte != '#';
-        of_words = is_literal && byte == '.' ? hash : of_words;
-        hash = hash_step(hash, byte);
-    }
-    return is_literal ? hash : of_words;
-}
-
-static void fall_asleep(struct agenda *self, struct agenda_item *item, struct span filter)
-{
-    if (self->sleepers == NULL) {
-        self->sleepers = MEM_NEW_ARRAY(BUCKETS, struct list);
-        for (size_t i = 0; i < BUCKETS; i++) {
-            list_init(&self->sleepers[i]);
-        }
-    }
-    list_push_back(&self->sleepers[hash_of_filter(filter) % BUCKETS], &item->node);
+    struct agenda_item *item = &hosted->item;
+    self->sleepers = self->sleepers != NULL ? self->sleepers : filter_index_new();
+    item->place = filter_index_add(self->sleepers, group_replicated(hosted->group)->filter, hosted);
     self->sleeper_count++;
     item->state = AGENDA_SLEEPS;
     item->unwanted_first = self->seen;
 }
 
+struct waking {
+    struct span key;
+    struct list woken; /* they leave the index after the search */
+    uint64_t tries;
+};
+
+static bool wake_if_wanted(void *ud, void *sleeper)
+{
+    struct waking *self = ud;
+    struct hosted *hosted = sleeper;
+    if (key_filter_matches(group_replicated(hosted->group)->filter, self->key)) {
+        list_push_once(&self->woken, &hosted->item.node);
+    }
+    self->tries++;
+    return true;
+}
+
 static void wake_for_key(struct groups *groups, struct span key, uint64_t *tries)
 {
-    uint32_t hash = 0;
-    for (size_t i = 0; i <= key.size; i++) {
-        if (i == 0 || i == key.size || key.data[i] == '.') {
-            struct list *bucket = &groups->agenda.sleepers[hash % BUCKETS];
-            LIST_EACH (struct hosted, hosted, bucket, item.node) {
-                if (key_filter_matches(group_replicated(hosted->group)->filter, key)) {
-                    agenda_add(groups, hosted);
-                }
-                ++*tries;
-            }
-        }
-        hash = i < key.size ? hash_step(hash, key.data[i]) : hash;
+    struct waking waking = {.key = key};
+    list_init(&waking.woken);
+    (void) filter_index_find(groups->agenda.sleepers, key, wake_if_wanted, &waking); /* all */
+    LIST_POP_EACH (struct hosted, hosted, &waking.woken, item.node) {
+        agenda_add(groups, hosted);
     }
+    *tries += waking.tries;
 }
 
 /* Wake the groups that want a record before `end`. Returns false if not all could be looked at. */
@@ -194,7 +178,7 @@ void agenda_visited(struct groups *groups, struct hosted *hosted)
         return;
     }
     if (state->filter != NULL && !state->limits.scans && !has_few(groups)) {
-        fall_asleep(self, item, group_spec_view(buf_span(&state->spec)).filter);
+        fall_asleep(self, hosted);
     } else {
         list_push_back(&self->waiting, &item->node);
     }

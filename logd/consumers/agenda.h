@@ -10,6 +10,7 @@
 
 #include "common/base/heap.h"
 #include "common/base/list.h"
+#include "logd/consumers/filter_index.h"
 
 struct groups;
 struct hosted;
@@ -17,7 +18,8 @@ struct hosted;
 struct agenda_item {
     struct heap_node timer;
     uint64_t at_ms;   /* of the next visit; UINT64_MAX: none. Only a visit may change it */
-    struct list node; /* in `due`, `waiting` or `sleepers`; in none if records wait for the group */
+    struct list node; /* in `due` or `waiting`; in none if the group sleeps, or records wait */
+    struct filter_place *place; /* in `sleepers`, while the group sleeps */
     enum { AGENDA_WAITS, AGENDA_SLEEPS, AGENDA_DUE } state;
     uint64_t unwanted_first; /* the filter matches no record from here to before unwanted_end */
     uint64_t unwanted_end;
@@ -25,8 +27,8 @@ struct agenda_item {
 
 struct agenda {
     struct list due;
-    struct list waiting;   /* for any new record */
-    struct list *sleepers; /* by a hash of the words before the first wildcard; NULL: none yet */
+    struct list waiting;           /* for any new record */
+    struct filter_index *sleepers; /* NULL: none yet */
     size_t sleeper_count;
     struct heap timers;
     uint64_t removed;   /* how many records were removed at the last look */

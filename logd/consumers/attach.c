@@ -340,7 +340,7 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
     *ret_created = hosted == NULL && !is_opening;
     error = group_propose(self, wish, floor, ret_index);
     if (error == 0 && hosted != NULL) {
-        hosted->configs++;
+        groups_config_proposed(self, hosted);
     }
     return error;
 }

@@ -105,7 +105,7 @@ struct hosted {
     uint64_t lost_tombstone; /* an offset that the next member is told of; 0: none */
     struct agenda_item item;
     struct ahead ahead;
-    struct offset_set unjudged; /* newly acknowledged offsets: see finished.h */
+    struct range left_out; /* the filter matches none of these records; zeroed: none are known */
     struct dead_progress progress;
     struct group_news news;
     struct hosted_freeze {       /* what this leader knows of work that a freeze must wait for */
@@ -238,6 +238,7 @@ struct groups {
     /* the first offset that readers have needed in this period and the one before; 0: none */
     uint64_t readers_first[2];
     uint64_t readers_period_ms; /* when this period ends */
+    uint64_t bypassed_last;     /* no group's bypassed range (bypassed.h) ends above this offset */
     uint64_t recount_at_ms;     /* see ahead.c */
     struct groups_given_up {
         uint64_t due_ms; /* of the next look at the groups */
@@ -335,6 +336,8 @@ uint64_t groups_dying_first(const struct hosted *hosted);
  * filter may count as removed. */
 int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
                 uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last);
+/* Move the group past its next new records, up to before `end`. Its filter matches none of them. */
+void groups_leave_out(struct groups *self, struct hosted *hosted, uint64_t end);
 /* Make the position of a group exact, which lags while it sleeps (agenda.h). */
 void groups_catch_up(struct groups *self, struct hosted *hosted);
 /* Report damaged records that were skipped, to `member` or to all if it is NULL. */
@@ -407,8 +410,11 @@ void groups_append_keys(struct groups *self, struct hosted *hosted, uint64_t key
 /* In trim.c: the records below `first_offset` are gone. Messages that were not settled count as a
  * gap. */
 void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_offset);
-/* The first offset that an interest stream keeps for its readers; UINT64_MAX: none. */
-uint64_t groups_readers_first(struct groups *self);
+/* The first offset that the group needs, if it is a reader; else 0. */
+uint64_t groups_reader_first(const struct hosted *hosted);
+/* The first offset that an interest stream keeps for its readers; UINT64_MAX: none. `lowest` is the
+ * lowest groups_reader_first that is not 0, or 0. */
+uint64_t groups_readers_first(struct groups *self, uint64_t lowest);
 /* Add the records from *at on that the group has left out, but that `filter` matches. Returns false
  * if it must be called again. */
 bool groups_find_left_out(const struct groups *self, struct hosted *hosted, struct span filter,
@@ -518,6 +524,8 @@ bool groups_changes_queue_filter(const struct groups *self, struct hosted *hoste
 bool groups_awaits_filter(const struct groups *self, struct hosted *hosted);
 /* Call it before this configuration is proposed. Errors as in stream_propose_control. */
 int groups_before_config(struct groups *self, struct hosted *hosted, struct span spec);
+/* An entry with a configuration of the group was proposed. */
+void groups_config_proposed(struct groups *self, struct hosted *hosted);
 /* Has the group a new configuration that is not applied yet? */
 bool groups_is_changing(const struct groups *self, const struct hosted *hosted);
 /* Forget the waiting configuration of a group; 0: of all groups. */
@@ -531,9 +539,8 @@ uint64_t groups_start_unused(struct groups *self);
 /* The same for one group, now. Returns 0 unless it still lacks a position that it should have. */
 int groups_start_late(struct groups *self, uint64_t group_id);
 void groups_forget_unused(struct groups *self, uint64_t group_id);
-/* Get the filter of the next such group. Begin with *cursor 0. Returns false at the end. */
-bool groups_next_unused(const struct groups *self, size_t *cursor,
-                        const struct key_filter **ret_filter);
+/* Get the ID of the next such group. Begin with *cursor 0. Returns false at the end. */
+bool groups_next_unused(const struct groups *self, size_t *cursor, uint64_t *ret_group_id);
 /* The watch and the filter of such a group. Returns NULL if the group is not one of them. */
 struct stall_watch *groups_unused_watch(const struct groups *self, uint64_t group_id,
                                         const struct key_filter **ret_filter);

@@ -73,23 +73,41 @@ static const struct group_state *durable_state(const struct hosted *hosted)
     return hosted->is_in_memory || groups_is_dropped(hosted->groups, state->id) ? NULL : state;
 }
 
+void bypassed_note(struct groups *self, const struct hosted *hosted)
+{
+    self->bypassed_last =
+        max_u64(self->bypassed_last, group_replicated(hosted->group)->bypassed.last);
+}
+
+__attribute__((unused)) static bool are_all_noted(const struct groups *self)
+{
+    HASH64_EACH (const struct hosted, hosted, self->hosted) {
+        const struct group_state *state = durable_state(hosted);
+        if (state != NULL && state->bypassed.last > self->bypassed_last) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool bypassed_are_kept(const struct groups *self)
 {
     const struct stream *stream = self->stream;
-    HASH64_EACH (const struct hosted, hosted, self->hosted) {
-        const struct group_state *state = durable_state(hosted);
-        if (state != NULL && state->bypassed.last >= stream_first_offset(stream)) {
-            struct span spec = entry_config_view(buf_span(&stream->config)).spec;
-            return !retention_is_interest(stream) ||
-                   gateway_setting(GATEWAY_STREAM, spec, JET_SETTING_CONFIG).size == 0;
-        }
+    INVARIANT_SLOW(are_all_noted(self));
+    if (self->bypassed_last < stream_first_offset(stream)) {
+        return false;
     }
-    return false;
+    struct span spec = entry_config_view(buf_span(&stream->config)).spec;
+    return !retention_is_interest(stream) ||
+           gateway_setting(GATEWAY_STREAM, spec, JET_SETTING_CONFIG).size == 0;
 }
 
 bool bypassed_is_unprocessed(const struct groups *self, uint64_t offset, const struct span *key,
                              uint64_t *end)
 {
+    if (offset > self->bypassed_last) {
+        return false;
+    }
     bool is_bypassed = false;
     bool is_acked = false;
     HASH64_EACH (const struct hosted, hosted, self->hosted) {

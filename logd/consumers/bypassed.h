@@ -18,7 +18,9 @@ struct hosted;
 struct range bypassed_after_move(const struct groups *self, const struct hosted *hosted,
                                  const struct group_control_view *control, uint64_t floor);
 
-/* Does a durable group's range hold back records? JetStream's interest streams keep none. */
+/* Call it when the group's replicated range may have changed. */
+void bypassed_note(struct groups *self, const struct hosted *hosted);
+/* May a durable group's range hold back records? JetStream's interest streams keep none. */
 bool bypassed_are_kept(const struct groups *self);
 /* Has retention stopped at a bypassed record? Then later records are removed one by one. */
 bool bypassed_blocks_retention(const struct groups *self);

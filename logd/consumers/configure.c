@@ -47,6 +47,12 @@ bool groups_is_opening(const struct groups *self, uint64_t group_id)
     return false;
 }
 
+void groups_config_proposed(struct groups *self, struct hosted *hosted)
+{
+    hosted->configs++;
+    finished_note_group(self, group_replicated(hosted->group)->id);
+}
+
 bool groups_is_changing(const struct groups *self, const struct hosted *hosted)
 {
     LIST_EACH (struct wanted, wanted, &self->configures, node) {
@@ -153,7 +159,7 @@ static int wanted_propose(struct groups *self, struct wanted *wanted)
     if (error == 0) {
         hosted->spec_revision =
             wanted->revision; /* so that an older configuration from a frontd is ignored */
-        hosted->configs++;
+        groups_config_proposed(self, hosted);
     }
     return error;
 }
@@ -193,6 +199,7 @@ bool groups_configure(struct groups *self, uint64_t group_id, struct span name, 
     buf_append(&wanted->name, name);
     buf_append(&wanted->spec, spec);
     list_push_back(&self->configures, &wanted->node);
+    finished_note_group(self, group_id);
     if (wanted_propose(self, wanted) == 0) {
         wanted_destroy(wanted);
     } else {

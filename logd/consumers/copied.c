@@ -157,7 +157,7 @@ static int copy_group(struct groups *self, const struct known_group *group,
                .spec = group->spec, .copied = buf_span(&part));
     error = stream_propose_control(self->stream, LOG_KIND_GROUP, buf_span(&self->meta), index);
     if (error == 0 && hosted != NULL) {
-        hosted->configs++;
+        groups_config_proposed(self, hosted);
     }
     return error;
 }

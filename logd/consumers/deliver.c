@@ -303,7 +303,7 @@ static bool page_is_replaced(struct groups *self, struct group *group, struct gr
     struct key_query query = {.filter = state->filter, .only_last = true};
     const struct selection *chosen;
     if (page->is_again || !member_of(page->member)->counts_remaining ||
-        self->finished.retention != 0 || table_peek(self->stream) != NULL ||
+        self->finished.judging != NULL || table_peek(self->stream) != NULL ||
         str_to_u64(gateway_setting(GATEWAY_GROUP, buf_span(&state->spec), JET_SETTING_UNTIL),
                    &query.before) != 0 ||
         page->first >= query.before || query.before > stream_stable_offset(self->stream) ||
@@ -403,6 +403,16 @@ bool groups_may_read(const struct groups *self, struct hosted *hosted)
            groups_why_closed(self, hosted, span_of("")) == NULL;
 }
 
+void groups_leave_out(struct groups *self, struct hosted *hosted, uint64_t end)
+{
+    struct range *left_out = &hosted->left_out;
+    uint64_t first = group_cursor(hosted->group);
+    group_filter_out(hosted->group, first, end - 1);
+    *self->count->filtered += end - first;
+    left_out->first = left_out->last + 1 == first ? left_out->first : first;
+    left_out->last = end - 1;
+}
+
 /* Go past the records that have come while the group slept. Returns false if there are none. */
 static bool unwanted_pass(struct groups *self, struct hosted *hosted)
 {
@@ -413,8 +423,7 @@ static bool unwanted_pass(struct groups *self, struct hosted *hosted)
         !group_next(hosted->group, end, &page) || page.is_again) {
         return false;
     }
-    group_filter_out(hosted->group, first, end - 1);
-    *self->count->filtered += end - first;
+    groups_leave_out(self, hosted, end);
     return true;
 }
 
@@ -448,7 +457,7 @@ static bool visit(struct groups *self, struct hosted *hosted, struct stint stint
     uint64_t end = stream_stable_offset(self->stream);
     bool is_readable = groups_may_read(self, hosted) && queue_before_delivery(self, hosted);
     groups_tell_lost_tombstone(self, hosted);
-    bool finishes = self->finished.retention != 0 && !hosted->is_in_memory && self->queue == NULL;
+    bool finishes = self->finished.judging != NULL && !hosted->is_in_memory && self->queue == NULL;
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
     group_heed_removed(hosted->group, removal_hidden(self->stream),
                        retention_is_queue(self->stream) || retention_is_interest(self->stream),

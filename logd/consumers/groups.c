@@ -6,6 +6,7 @@
 #include "logd/consumers/body.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/consumers/bypassed.h"
 #include "logd/group/copied.h"
 #include "logd/stream/body.h"
 #include "logd/stream/group_index.h"
@@ -118,7 +119,6 @@ static void hosted_destroy(struct hosted *hosted)
     list_remove(&hosted->unsaved);
     list_remove(&hosted->resting);
     list_remove(&hosted->progress.node);
-    offset_set_release(&hosted->unjudged);
     ranges_destroy(&hosted->news.windows);
     group_destroy(&hosted->group);
     mem_free(hosted);
@@ -166,6 +166,7 @@ void groups_destroy(struct groups **self)
     }
     groups->is_closing = true;
     groups->txns.listeners->end(groups);
+    finished_reset(groups);
     HASH64_EACH (struct hosted, hosted, groups->hosted) {
         groups_dismiss(hosted, 0);
         hosted_destroy(hosted);
@@ -194,7 +195,6 @@ void groups_destroy(struct groups **self)
     first_match_stop(groups);
     ranges_destroy(&groups->dropped);
     ranges_destroy(&groups->drops_wanted);
-    offset_set_release(&groups->finished.handled);
     ranges_destroy(&groups->drops_unsaved);
     ack_results_release(&groups->results);
     buf_release(&groups->meta);
@@ -287,6 +287,7 @@ void groups_check_one(struct groups *self, struct hosted *hosted)
 
 void groups_propose_soon(struct groups *self, struct hosted *hosted)
 {
+    finished_note_group(self, group_replicated(hosted->group)->id);
     if (group_has_changes(hosted->group) && !list_is_linked(&hosted->changed)) {
         list_push_back(&self->changed, &hosted->changed);
     }
@@ -335,13 +336,17 @@ struct hosted *groups_host(struct groups *groups, struct group_state *state)
         *groups->queue = (struct queue){.hosted = self};
     }
     hash64_put(groups->hosted, group_replicated(self->group)->id, self);
+    finished_replace_group(groups, group_replicated(self->group)->id);
+    bypassed_note(groups, self);
     return self;
 }
 
 void groups_unhost(struct groups *self, struct hosted *hosted)
 {
-    self->finished.needs_round = true;
-    hash64_remove(self->hosted, group_replicated(hosted->group)->id);
+    uint64_t group_id = group_replicated(hosted->group)->id;
+    hash64_remove(self->hosted, group_id);
+    finished_replace_group(self, group_id);
+    finished_need_round(self);
     hosted_destroy(hosted);
 }
 
@@ -374,7 +379,7 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         return ERR_BAD_FORMAT;
     }
     (void) finished_remove(self); /* a last try with the old group */
-    self->finished.needs_round = true;
+    finished_need_round(self);
     if (entry.deleted) {
         groups_apply_drop(self, entry.group_id, index);
         return 0;
@@ -386,10 +391,12 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         if (group_state_configure(group_replicated(hosted->group), entry.name, entry.spec) < 0) {
             return ERR_BAD_FORMAT;
         }
+        finished_replace_group(self, entry.group_id);
         if (group_member_count(hosted->group) > 0) {
             groups_tick(self, hosted);
         }
         hosted->item.unwanted_end = 0; /* the filter may be another one */
+        hosted->left_out = (struct range){0};
         hosted->ahead = (struct ahead){0};
         group_reconfigured(hosted->group, ack_wait_ms);
         groups_configured(self, hosted, ack_wait_ms);
@@ -422,6 +429,7 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         (void) members_tell_cancelled(self); /* members whose link is full are told later */
         group_follow(hosted->group);
         group_copied_apply(group_replicated(hosted->group), entry.copied);
+        bypassed_note(self, hosted);
         groups_dead_applied(self, hosted);
     }
     groups_trim_one(self, hosted, stream_first_offset(self->stream));
@@ -451,6 +459,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
             continue; /* the group was deleted while this entry was in flight */
         }
         group_state_apply_acks(group_replicated(hosted->group), acks.encoded);
+        bypassed_note(self, hosted);
         news_note_acks(hosted, acks.encoded);
         /* records may have been trimmed since the seek was proposed */
         groups_trim_one(self, hosted, stream_first_offset(self->stream));
@@ -569,6 +578,7 @@ static void note_dropped(struct groups *self, uint64_t group_id)
     uint64_t period = groups_now_ms(self) / PERIOD_MS;
     self->dropped = self->dropped != NULL ? self->dropped : ranges_new();
     ranges_set(self->dropped, group_id, group_id, period);
+    finished_note_group(self, group_id);
     if (period == self->dropped_period || ranges_count(self->dropped) < SWEEP_RANGES) {
         return;
     }

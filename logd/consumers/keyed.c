@@ -200,6 +200,7 @@ void groups_seek_back(struct groups *self)
             group_state_seek(state, max_u64(floor, stream_first_offset(self->stream) - 1));
             hosted->unsure_from = 0;
             news_note_all(hosted);
+            finished_note_group(self, state->id);
             groups_dead_applied(self, hosted);
         }
     }

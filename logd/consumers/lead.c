@@ -23,7 +23,7 @@ void groups_lead(struct groups *self)
 {
     self->acks_proposed = self->acks_applied;
     self->leads_since_ms = groups_now_ms(self);
-    self->finished = (struct finished){0};
+    finished_reset(self);
     self->starts_at_ms = 0;
     self->given_up = (struct groups_given_up){0};
     drop_deleted(self);
@@ -101,6 +101,7 @@ void groups_follow(struct groups *self)
         group_follow(hosted->group);
         list_remove(&hosted->changed);
         hosted->configs = 0;
+        hosted->left_out = (struct range){0};
         hosted->ahead = (struct ahead){0};
         hosted->freeze = (struct hosted_freeze){0};
         hosted->still_since_ms = 0;
@@ -116,7 +117,7 @@ void groups_follow(struct groups *self)
     }
     news_drop_parcels(&self->news, UINT64_MAX);
     ranges_destroy(&self->drops_wanted);
-    offset_set_release(&self->finished.handled); /* a transaction may not be committed */
+    finished_reset(self); /* a transaction may not be committed */
     self->aways.is_restored = false;
     self->flush_at_ms = 0;
     self->flush_now = false;

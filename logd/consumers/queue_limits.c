@@ -52,7 +52,7 @@ static bool is_swept(const struct groups *self)
 {
     const struct group *group = self->queue->hosted->group;
     return !group_has_changes(group) && self->acks_applied >= self->acks_proposed &&
-           group_dying_count(group) == 0 && !self->finished.has_acks && self->finished.is_complete;
+           group_dying_count(group) == 0 && finished_are_judged(&self->finished);
 }
 
 /* Call queue_waiting first. */

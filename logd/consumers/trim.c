@@ -269,8 +269,21 @@ bool groups_find_left_out(const struct groups *self, struct hosted *hosted, stru
 
 /* A reader is a group that expires and has no deadline, such as an ordered consumer of JetStream.
  * After a lost connection its client may replace it by one that begins a little earlier. So an
- * interest stream waits a moment longer for it. Returns whether it does now. */
-static bool readers_note(struct groups *self)
+ * interest stream waits a moment longer for it. */
+uint64_t groups_reader_first(const struct hosted *hosted)
+{
+    const struct group_state *state = group_replicated(hosted->group);
+    bool is_reader = state->limits.inactive_ttl_ms != 0 && state->limits.ack_wait_ms == 0;
+    return is_reader ? state->floor + 1 : 0;
+}
+
+/* The lower of two offsets, where 0 means none. */
+static uint64_t lower_offset(uint64_t a, uint64_t b)
+{
+    return min_u64(a - 1, b - 1) + 1;
+}
+
+uint64_t groups_readers_first(struct groups *self, uint64_t lowest)
 {
     uint64_t *first = self->readers_first;
     if (groups_now_ms(self) >= self->readers_period_ms) {
@@ -278,19 +291,18 @@ static bool readers_note(struct groups *self)
         first[1] = first[0];
         first[0] = 0;
     }
-    HASH64_EACH (const struct hosted, hosted, self->hosted) {
-        const struct group_state *state = group_replicated(hosted->group);
-        if (state->limits.inactive_ttl_ms != 0 && state->limits.ack_wait_ms == 0) {
-            first[0] = min_u64(first[0] - 1, state->floor) + 1;
-        }
-    }
-    return first[0] != 0 || first[1] != 0;
+    first[0] = lower_offset(first[0], lowest);
+    lowest = lower_offset(first[0], first[1]);
+    return lowest != 0 ? lowest : UINT64_MAX;
 }
 
-uint64_t groups_readers_first(struct groups *self)
+static bool waits_for_readers(struct groups *self)
 {
-    const uint64_t *first = self->readers_first;
-    return readers_note(self) ? min_u64(first[0] - 1, first[1] - 1) + 1 : UINT64_MAX;
+    uint64_t lowest = 0;
+    HASH64_EACH (const struct hosted, hosted, self->hosted) {
+        lowest = lower_offset(lowest, groups_reader_first(hosted));
+    }
+    return groups_readers_first(self, lowest) != UINT64_MAX;
 }
 
 bool groups_apply_filters(struct groups *self, bool is_to_end)
@@ -302,7 +314,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
     size_t count = 0;
     uint64_t last = is_to_end ? UINT64_MAX : 0;
     uint64_t at = UINT64_MAX;
-    bool must_look_again = retention_is_interest(self->stream) && readers_note(self);
+    bool must_look_again = retention_is_interest(self->stream) && waits_for_readers(self);
     HASH64_EACH (struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         uint64_t first = group_cursor(hosted->group);
@@ -324,8 +336,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
     for (const struct want *want = wants; want < wants + count; want++) {
         if (want->first < at) {
             groups_tick(self, want->hosted);
-            group_filter_out(want->hosted->group, want->first, at - 1);
-            *self->count->filtered += at - want->first;
+            groups_leave_out(self, want->hosted, at);
             groups_touched(self, want->hosted);
         }
     }

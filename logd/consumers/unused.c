@@ -35,6 +35,7 @@ bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name
     *unused = (struct unused){group_id, state, key_filter_new(group_spec_view(spec).filter), 0,
                               stall_watch_begin(self)};
     (void) hash64_put(self->unused, group_id, unused); /* cannot fail: the id is not in the table */
+    finished_replace_group(self, group_id);
     (is_changed ? inactive_use : inactive_watch)(self, group_id);
     return true;
 }
@@ -43,6 +44,7 @@ void groups_forget_unused(struct groups *self, uint64_t group_id)
 {
     struct unused *unused = self->unused != NULL ? hash64_remove(self->unused, group_id) : NULL;
     if (unused != NULL) {
+        finished_replace_group(self, group_id);
         key_filter_destroy(&unused->filter);
         buf_release(&unused->state);
         mem_free(unused);
@@ -129,13 +131,12 @@ int groups_visit_unused(struct groups *self, groups_save_fn *visit, void *ud)
     return error;
 }
 
-bool groups_next_unused(const struct groups *self, size_t *cursor,
-                        const struct key_filter **ret_filter)
+bool groups_next_unused(const struct groups *self, size_t *cursor, uint64_t *ret_group_id)
 {
     const struct unused *unused;
     while (self->unused != NULL && (unused = hash64_next(self->unused, cursor)) != NULL) {
         if (groups_find(self, unused->group_id) == NULL) {
-            *ret_filter = unused->filter;
+            *ret_group_id = unused->group_id;
             return true;
         }
     }

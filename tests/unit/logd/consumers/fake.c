@@ -66,6 +66,28 @@ void outputs_hold_group(struct groups *groups, struct hosted *hosted)
 
 /* --- this stream has no remove_acked; tests/unit/logd/lead tests that --- */
 
+void finished_reset(struct groups *self)
+{
+    (void) self;
+}
+
+void finished_need_round(struct groups *self)
+{
+    (void) self;
+}
+
+void finished_note_group(struct groups *self, uint64_t group_id)
+{
+    (void) self;
+    (void) group_id;
+}
+
+void finished_replace_group(struct groups *self, uint64_t group_id)
+{
+    (void) self;
+    (void) group_id;
+}
+
 void finished_note_acks(struct groups *self, struct hosted *hosted, struct span of_group)
 {
     (void) self;
