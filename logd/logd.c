@@ -217,6 +217,7 @@ static struct logd_options logd_make_options(struct daemon_context *context)
     options.ship_look_ms = LOGD_SHIP_LOOK_MS;
     options.clean_after_ms = LOGD_CLEAN_AFTER_MS;
     options.forget_ms = defaults.forget_ms;
+    options.scan_late_ms = defaults.scan_late_ms;
     options.reread_ms = defaults.reread_ms;
     options.unread_ms = defaults.unread_ms;
     options.on_ready = logd_tell_ready;

@@ -45,6 +45,7 @@
 #include "logd/stream/read_rate.h"
 #include "logd/stream/ends.h"
 #include "logd/readers/readers.h"
+#include "logd/readers/scanner.h"
 #include "logd/records/unpacked.h"
 #include "logd/stream/repeats.h"
 #include "logd/stream/rereader.h"
@@ -90,6 +91,7 @@ void logd_options_default(struct logd_options *self)
         .catalog_wait_ms = LOGD_CATALOG_WAIT_MS,
         .return_ms = LOGD_RETURN_MS,
         .readers_max = 12000,
+        .scan_late_ms = 100,
         .stalled_after_ms = 300000,
         .metrics_groups_max = 10000,
         .forget_ms = 1000,
@@ -768,6 +770,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->removed = removed_new(self);
     self->ids = ids_pool_new(self, options->ids_bytes);
     self->readers = readers_new(self);
+    self->scanner = scanner_new(self);
     self->read_index = read_index_new(self);
     self->repeats = repeats_new(self);
     self->read_rate = read_rate_new(self);

@@ -150,3 +150,10 @@ bool sought_matches(const struct sought *self, const struct batch_record *record
     return self->asked.in_payload && contains(record->payload, self->asked.value) &&
            found_in(where, "payload", span_of(""));
 }
+
+bool sought_is_record(const struct sought *self, struct span bytes)
+{
+    struct batch_record record;
+    return sought_may_be_in(self, bytes) && batch_next(&bytes, &record) == 1 &&
+           sought_matches(self, &record, NULL);
+}

@@ -26,6 +26,8 @@ bool sought_may_be_in(const struct sought *self, struct span records);
 /* Does the record match? If so, append the part that matches to `where`, which may be NULL. */
 bool sought_matches(const struct sought *self, const struct batch_record *record,
                     struct buf *where);
+/* The same for a batch with one record, which is decoded only if it may match. */
+bool sought_is_record(const struct sought *self, struct span bytes);
 
 /* The trace ID in the value of a header traceparent; empty if the value has another form. */
 struct span traceparent_trace_id(struct span value);

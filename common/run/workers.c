@@ -142,13 +142,22 @@ static struct work *take_work(struct workers *self)
     return work;
 }
 
+/* Only for the calling thread. If the system refuses a priority, the work still gets done. */
+static void set_priority(const struct workers_options *options)
+{
+    time_slice_set(TIME_SLICE_LONG); /* this comes first: it needs the usual policy */
+    if (options->is_background || options->is_idle) {
+        (void) setpriority(PRIO_PROCESS, 0, BACKGROUND_NICE);
+    }
+    if (options->is_idle) {
+        (void) pthread_setschedparam(pthread_self(), SCHED_IDLE, &(struct sched_param){0});
+    }
+}
+
 static void *thread_main(void *ud)
 {
     struct workers *self = ud;
-    time_slice_set(TIME_SLICE_LONG);
-    if (self->options.is_background) {
-        (void) setpriority(PRIO_PROCESS, 0, BACKGROUND_NICE); /* of this thread only */
-    }
+    set_priority(&self->options);
     for (struct work *work; (work = take_work(self)) != NULL;) {
         run_work(self, work);
     }

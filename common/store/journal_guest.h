@@ -14,6 +14,10 @@ struct journal_guest;
 struct journal_guest *journal_guest_new(struct journal *journal);
 void journal_guest_destroy(struct journal_guest **self); /* accepts NULL */
 
+/* Open the extent's file, and allocate room for the extent. A later journal_guest_read of it then
+ * takes no lock, unless another file was opened in between. Errors as journal_read. */
+int journal_guest_prepare(struct journal_guest *self, const struct extent *extent);
+
 /* Like journal_read. The entries' bytes are valid until the next call; take no reference to
  * them. */
 int journal_guest_read(struct journal_guest *self, const struct extent *extent,

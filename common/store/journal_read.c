@@ -272,13 +272,21 @@ void journal_guest_destroy(struct journal_guest **self)
     }
 }
 
-int journal_guest_read(struct journal_guest *self, const struct extent *extent,
-                       journal_visit_fn *visit, void *ud)
+int journal_guest_prepare(struct journal_guest *self, const struct extent *extent)
 {
     if (self->room == NULL || payload_size(self->room) < extent->bytes) {
         payload_unref(&self->room);
         self->room = payload_new(max_u64(extent->bytes, EXTENT_SPAN_MAX));
     }
+    return self->room != NULL
+               ? reader_open(self->journal, &self->reader, position_seq(extent->position))
+               : ERR_NO_MEMORY;
+}
+
+int journal_guest_read(struct journal_guest *self, const struct extent *extent,
+                       journal_visit_fn *visit, void *ud)
+{
+    int error = journal_guest_prepare(self, extent);
     struct reading reading = {.reader = &self->reader,
                               .group = extent->group,
                               .visit = visit,
@@ -286,9 +294,6 @@ int journal_guest_read(struct journal_guest *self, const struct extent *extent,
                               .at = position_byte(extent->position),
                               .payload = self->room};
     uint64_t needed = 0;
-    int error = self->room != NULL
-                    ? reader_open(self->journal, &self->reader, position_seq(extent->position))
-                    : ERR_NO_MEMORY;
     if (error == 0) {
         error = fs_pread_all(self->journal->ops, self->reader.fd, payload_data(self->room),
                              extent->bytes, reading.at);

@@ -65,6 +65,7 @@ struct logd_options {
     uint64_t park_ms;
     uint64_t catalog_wait_ms;    /* at the start, wait this long for the catalogue */
     uint64_t readers_max;        /* reads that wait for records */
+    uint64_t scan_late_ms;       /* see readers/scanner.c */
     uint64_t return_ms;          /* how long a node must be up before its streams return to it */
     uint64_t forget_ms;          /* a stream that has ended stays in memory at least this long */
     uint64_t stalled_after_ms;   /* see consumers/stall.h */
@@ -197,6 +198,7 @@ struct logd {
     struct append *append;
     struct ids_pool *ids;
     struct readers *readers;
+    struct scanner *scanner;
     struct list end_watchers; /* see stream/ends.h */
     struct read_index *read_index;
     struct repeats *repeats;

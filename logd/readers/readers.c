@@ -9,6 +9,7 @@
 #include "logd/stream/read_index.h"
 #include "logd/keys/key_search.h"
 #include "logd/stream/read_rate.h"
+#include "logd/readers/scanner.h"
 #include "logd/readers/search.h"
 #include "logd/readers/sought_keys.h"
 #include "logd/readers/last_matches.h"
@@ -257,8 +258,8 @@ static bool read_answer_visible(struct reader *reader)
     if (reader->waits_for_keys) {
         return false;
     }
-    if (reader->is_from_first && reader->offset < stream->first_offset &&
-        search_is_set(&reader->search)) {
+    if ((reader->is_from_first || reader->search.order != NULL) &&
+        reader->offset < stream->first_offset && search_is_set(&reader->search)) {
         reader->offset = stream->first_offset; /* retention went on while it waited */
     }
     if (error == 0 && reader->is_from_time) {
@@ -333,12 +334,14 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
         reader->offset = stream->next_offset;
     }
     bool is_evicted = chunks_is_evicted(stream->logd->chunks, &stream->id, reader->offset);
+    bool waits_for_turn =
+        list_is_linked(&stream->read_rate_link) || scan_order_is_pending(reader->search.order);
     if (reader->waits_for_keys && !reader->has_waited) {
         answer_detail(stream->logd, reader->ticket, ERR_OVERLOADED, TABLE_IS_SCANNING);
     } else if (reader->waits_for_store && !is_evicted &&
                stream_is_corrupt(stream, reader->offset, &last)) {
         answer_corrupt(reader, last);
-    } else if (reader->waits_for_store && list_is_linked(&stream->read_rate_link) && !is_evicted) {
+    } else if (reader->waits_for_store && waits_for_turn && !is_evicted) {
         loop_timer_start(stream->logd->loop, timer, STORE_WAIT_MS); /* other reads go first */
         return;
     } else if (reader->waits_for_store && reader->wait_ms != STORE_WAIT_MS) {

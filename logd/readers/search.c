@@ -6,6 +6,7 @@
 #include "logd/stream/body.h"
 #include "logd/keys/key_search.h"
 #include "logd/keys/selection.h"
+#include "logd/readers/scanner.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/peaks.h"
 #include "logd/stream/single_read.h"
@@ -67,6 +68,7 @@ void search_release(struct search *self)
     key_filter_destroy(&self->filter);
     buf_release(&self->key);
     buf_release(&self->sought);
+    scan_order_destroy(&self->order);
 }
 
 bool search_is_set(const struct search *self)
@@ -124,20 +126,13 @@ static bool wants_newest(const struct search *self)
     return self->last_per_key && self->key.size != 0 && self->last_before == 0;
 }
 
-static bool is_sought(const struct sought *sought, struct span bytes)
-{
-    struct batch_record record;
-    return sought_may_be_in(sought, bytes) && batch_next(&bytes, &record) == 1 &&
-           sought_matches(sought, &record, NULL);
-}
-
 static bool is_wanted(const struct scan *self, const struct page_walk *record)
 {
     const struct search *search = self->search;
     return (self->chosen == NULL || selection_has(self->chosen, record->offset)) &&
            (search->key.size == 0 || span_equal(record->key, buf_span(&search->key))) &&
            key_filter_matches(search->filter, record->key) &&
-           (self->sought == NULL || is_sought(self->sought, record->bytes)) &&
+           (self->sought == NULL || sought_is_record(self->sought, record->bytes)) &&
            (!search->last_per_key || self->index == NULL ||
             newest_of(self, record->key) == record->offset ||
             (search->last_before != 0 && is_last_at(self, record->offset)));
@@ -174,6 +169,18 @@ static bool passes_page(struct scan *self, const struct stream_page *page)
     return true;
 }
 
+/* Move to the record, and past it if the pick takes it. Returns false if the pick is full. */
+static bool pick_match(struct scan *self, const struct page_walk *record, struct pick *pick)
+{
+    self->offset = record->offset;
+    if ((pick->page.count != 0 && pick->records.size + record->bytes.size > self->bytes_max) ||
+        !pick_add(pick, record)) {
+        return false;
+    }
+    self->offset++;
+    return pick->page.count != self->records_max;
+}
+
 /* Returns false if the pick is full. */
 static bool scan_page(struct scan *self, const struct stream_page *page, struct pick *pick)
 {
@@ -191,13 +198,7 @@ static bool scan_page(struct scan *self, const struct stream_page *page, struct 
             }
             continue;
         }
-        self->offset = walk.offset;
-        if ((pick->page.count != 0 && pick->records.size + walk.bytes.size > self->bytes_max) ||
-            !pick_add(pick, &walk)) {
-            return false;
-        }
-        if (pick->page.count == self->records_max) {
-            self->offset++;
+        if (!pick_match(self, &walk, pick)) {
             return false;
         }
     }
@@ -283,8 +284,7 @@ static int scan_pages(struct scan *self, struct pick *pick, uint64_t *ret_corrup
         struct stream_ask ask = {.offset = self->offset,
                                  .records_max = (uint32_t) min_u64(end - self->offset, UINT32_MAX),
                                  .bytes_max = STEP_BYTES,
-                                 .is_scan = true,
-                                 .is_search = self->sought != NULL};
+                                 .is_scan = true};
         error = read_rate_read_as(self->stream, ask, &page, ret_corrupt_last);
         if (error != 0) {
             return error;
@@ -293,6 +293,46 @@ static int scan_pages(struct scan *self, struct pick *pick, uint64_t *ret_corrup
         goes_on = scan_page(self, &page, pick);
         stream_page_release(&page);
     }
+}
+
+/* Take the scanner's matches that are still kept, and move past the searched records. */
+static void take_result(struct scan *self, const struct scan_result *result, struct pick *pick)
+{
+    const struct scan_find *finds = (const void *) result->finds.data;
+    uint64_t first = self->offset;
+    size_t at = 0;
+    bool has_room = true;
+    for (size_t i = 0; has_room && i < result->finds.size / sizeof(*finds); at += finds[i++].size) {
+        struct page_walk record = {.offset = finds[i].offset, .ts_us = finds[i].ts_us};
+        if (finds[i].blanks == 0 && record.offset >= first &&
+            !offset_set_has(removal_hidden(self->stream), record.offset)) {
+            record.bytes = span_make(result->records.data + at, finds[i].size);
+            has_room = pick_match(self, &record, pick);
+        }
+    }
+    self->offset = has_room ? max_u64(result->next, first) : self->offset;
+    self->search->compared += removal_kept(self->stream, first, self->offset);
+    self->search->scanned += result->bytes;
+    self->offset = has_room && result->is_too_new ? self->end : self->offset;
+    self->offset = min_u64(offset_set_skip(removal_hidden(self->stream), self->offset), self->end);
+}
+
+/* Like scan_pages, but the scanner's thread does the work for a trace, if it can. */
+static int scan_records(struct scan *self, struct pick *pick, uint64_t *ret_corrupt_last)
+{
+    struct search *search = self->search;
+    if (self->sought == NULL || search->filter != NULL || search->key.size != 0 ||
+        search->last_per_key) {
+        return scan_pages(self, pick, ret_corrupt_last);
+    }
+    struct scan_ask ask = {buf_span(&search->sought), self->offset, self->end, self->records_max};
+    const struct scan_result *result = NULL;
+    int error = scanner_search(self->stream, ask, &search->order, &result);
+    if (error == 0) {
+        take_result(self, result, pick);
+        scan_order_destroy(&search->order);
+    }
+    return error == ERR_UNSUPPORTED ? scan_pages(self, pick, ret_corrupt_last) : error;
 }
 
 /* Does the index alone know which records match? */
@@ -414,7 +454,7 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
         begin = pick->page.count == 0 ? scan.offset : begin;
     } else if (error == 0) {
         begin = offset_set_skip(removal_hidden(stream), begin);
-        error = scan_pages(&scan, pick, ret_corrupt_last);
+        error = scan_records(&scan, pick, ret_corrupt_last);
         *stream->logd->count.scanned += scan.offset - min_u64(begin, scan.offset);
         bool has_found = pick->page.count != 0 || self->matches != 0;
         begin = error == ERR_CORRUPT && self->last_per_key && !has_found ? scan.offset : begin;

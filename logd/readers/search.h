@@ -12,6 +12,7 @@ struct search {
     struct buf key;            /* empty: any */
     struct buf sought;         /* an encoded Sought; empty: any record */
     uint64_t compared;         /* with `sought`: records, in all calls */
+    struct scan_order *order;  /* with `sought`: see scanner_search */
     bool last_per_key;
     bool only_counts;
     bool is_by_time;

@@ -13,8 +13,6 @@ enum {
     EARNED_BYTES_MAX = 8 << 20,
     TURN_BYTES_MAX = 4 << 20, /* with what streams have earned */
     SAVED_MS = 20,            /* readers may make up for a pause of this length */
-    REST_TIMES = 12, /* beside busy publishers, searches rest so much longer than they read */
-    REST_MS_MAX = 100,
 };
 
 struct account {
@@ -29,9 +27,6 @@ struct read_rate {
     bool is_page_owed;   /* to the groups of `turn` */
     bool is_lending;
     struct wheel_timer timer;
-    struct list resting; /* streams with searches that wait for `rest_timer` */
-    struct wheel_timer rest_timer;
-    uint64_t rest_owed_us; /* by searches; they rest when it has grown to a millisecond */
     struct read_limit limit;
     uint64_t writers_until_ms;
     uint64_t filled_ms;
@@ -50,24 +45,15 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     (void) ud;
 }
 
-static void on_rested(struct wheel_timer *timer, void *ud)
-{
-    (void) timer;
-    struct read_rate *self = ud;
-    list_move_all(&self->waiting, &self->resting);
-}
-
 struct read_rate *read_rate_new(struct logd *logd)
 {
     struct read_rate *self = OWNER_NEW(logd->owner, struct read_rate);
     self->logd = logd;
     list_init(&self->waiting);
-    list_init(&self->resting);
     read_limit_init(&self->limit);
     self->slowed = metrics_counter(logd->options.metrics, "railgun_reads_slowed_total",
                                    "Times that reads of older records waited for publishers.");
     owner_timer(logd->owner, &self->timer, on_timer, self);
-    owner_timer(logd->owner, &self->rest_timer, on_rested, self);
     return self;
 }
 
@@ -137,16 +123,15 @@ static void count_page(struct read_rate *self, const struct stream *stream, uint
     read_limit_note_read(&self->limit, bytes - earned);
 }
 
-/* A publish that arrives during a read waits for the read's end. So searches leave the loop idle
- * for most of the time, although the limit would allow more. */
-static void count_search(struct read_rate *self, uint64_t took_us)
+/* Returns true if the stream may read now. Otherwise its readers are woken in its turn. */
+static bool take_turn(struct read_rate *self, struct stream *stream)
 {
-    self->rest_owed_us = self->limit.is_busy ? self->rest_owed_us + REST_TIMES * took_us : 0;
-    if (self->rest_owed_us >= 1000) {
-        loop_timer_start(self->logd->loop, &self->rest_timer,
-                         min_u64(self->rest_owed_us / 1000, REST_MS_MAX));
-        self->rest_owed_us = 0;
+    if (may_read(self, stream)) {
+        return true;
     }
+    *self->slowed += self->left <= 0 && !list_is_linked(&stream->read_rate_link);
+    list_push_once(&self->waiting, &stream->read_rate_link);
+    return false;
 }
 
 static int read_older(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
@@ -176,14 +161,7 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     if (!has_writers(self)) {
         return read_older(stream, ask, ret_page, ret_corrupt_last);
     }
-    if (ask.is_search && wheel_timer_is_running(&self->rest_timer)) {
-        list_push_once(&self->resting, &stream->read_rate_link);
-        return ERR_AGAIN;
-    }
-    if (!may_read(self, stream)) {
-        *self->slowed += self->left <= 0 && !list_is_linked(&stream->read_rate_link);
-        list_move_all(&self->waiting, &self->resting); /* this stream may be among them */
-        list_push_once(&self->waiting, &stream->read_rate_link);
+    if (!take_turn(self, stream)) {
         return ERR_AGAIN;
     }
     /* Short pages delay new records less, but only if the cache can keep the rest of their
@@ -194,11 +172,7 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     }
     uint64_t began_us = timesource_monotonic_us(timesource_system());
     int error = read_older(stream, ask, ret_page, ret_corrupt_last);
-    uint64_t took_us = timesource_monotonic_us(timesource_system()) - began_us;
-    self->turn_us += took_us;
-    if (ask.is_search) {
-        count_search(self, took_us);
-    }
+    self->turn_us += timesource_monotonic_us(timesource_system()) - began_us;
     if (error == 0) {
         count_page(self, stream, ret_page->batch.bytes.size);
     }
@@ -218,6 +192,23 @@ int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max,
     struct stream_ask ask = {
         .offset = offset, .records_max = records_max, .bytes_max = bytes_max, .is_scan = true};
     return read_rate_read_as(stream, ask, ret_page, ret_corrupt_last);
+}
+
+uint64_t read_rate_allow_scan(struct stream *stream)
+{
+    struct read_rate *self = stream->logd->read_rate;
+    if (!has_writers(self)) {
+        return UINT64_MAX;
+    }
+    return take_turn(self, stream) ? self->limit.bytes_per_ms * SAVED_MS : 0;
+}
+
+void read_rate_note_scan(const struct stream *stream, uint64_t bytes)
+{
+    struct read_rate *self = stream->logd->read_rate;
+    if (has_writers(self)) {
+        count_page(self, stream, bytes);
+    }
 }
 
 void read_rate_lend(struct stream *stream, bool is_lending)

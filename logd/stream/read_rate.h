@@ -1,7 +1,6 @@
 /* read_rate: shares the node between clients that read older records and those that write new ones.
  * While there are new records, each turn of the loop reads only a few older ones, and the limit of
- * read_limit.h holds. A stream's own new records earn it more, so that its consumers catch up.
- * Beside busy publishers, searches for a text get less than a tenth of the loop's time. */
+ * read_limit.h holds. A stream's own new records earn it more, so that its consumers catch up. */
 #ifndef LOGD_STREAM_READ_RATE_H
 #define LOGD_STREAM_READ_RATE_H
 
@@ -38,6 +37,12 @@ int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max,
 /* The same for stream_read_as. */
 int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
                       uint64_t *ret_corrupt_last);
+
+/* Another thread's scan shares the disk with the publishers, so the limit holds for it, too. Returns
+ * how many bytes the scan may read now; or 0: it must wait, as after ERR_AGAIN above. */
+uint64_t read_rate_allow_scan(struct stream *stream);
+/* That scan has read so many bytes. */
+void read_rate_note_scan(const struct stream *stream, uint64_t bytes);
 
 /* While it lends, no read waits for its turn: later ones wait longer instead. That is for a few
  * reads that complete a delivery. */

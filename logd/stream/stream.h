@@ -108,7 +108,6 @@ struct stream_ask {
     uint32_t records_max;
     uint64_t bytes_max;
     bool is_scan;
-    bool is_search; /* a scan for a text, which gives way to publishers (read_rate.h) */
     /* The reader has asked for the following pages already, so return all records_max records if
      * they fit into bytes_max. Otherwise a page ends with a large batch, which saves a copy. */
     bool wants_all;

@@ -5,7 +5,8 @@ import os
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
@@ -213,6 +214,23 @@ def test_time_bounds_the_search_and_pages_lose_no_match(node: Node) -> None:
         url = f"http://127.0.0.1:{port}/v1/trace?{urlencode(query)}"
         pages.append(json.loads(run("curl", "-sf", "--noproxy", "*", url)))
     assert sum(len(page["records"]) for page in pages) >= len(wanted) + 2000
+
+
+def has_idle_policy(thread: int) -> bool:
+    with suppress(ProcessLookupError):
+        return os.sched_getscheduler(thread) == os.SCHED_IDLE
+    return False
+
+
+def test_a_large_stream_is_searched_by_a_thread_that_takes_only_idle_cores(node: Node) -> None:
+    node.adminctl("bench", "publish", "large", "-n", "20000")
+    node.adminctl("pub", "large", "x", "--key", "last-one")
+    before = node.metric("trace_scanned_bytes_total")
+    assert places(node, "last-one", "--stream", "large") == [("large", 20_001, "key")]
+    wait_for(lambda: node.metric("trace_scanned_bytes_total") > before)
+    threads = Path(f"/proc/{node.pid('logd')}/task").iterdir()
+    idle = [each for each in threads if has_idle_policy(int(each.name))]
+    assert len(idle) == 1
 
 
 def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:
