@@ -7,6 +7,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/consumers/body.h"
+#include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"
 
 #define QUEUE        .retention = RAILGUN__STREAM_SPEC__RETENTION__ACKED, .remove_acked = true
