@@ -1,4 +1,5 @@
 """The rows for the Python library. Debian has no client of a peer for Python to put beside it."""
+import functools
 import os
 import shutil
 import sys
@@ -16,16 +17,23 @@ BUILD = os.path.join(HERE, "..", "sdk", "python", "backend", "railgun_build.py")
 PYTHON = shutil.which("/usr/bin/python3") or sys.executable  # Debian's, as for the tests
 
 
+@functools.cache
+def library(programs: str) -> str:
+    """Builds the library that belongs to these programs. Returns its folder, for PYTHONPATH."""
+    folder = os.path.join(os.path.dirname(programs), "bench", "python")
+    output_of([PYTHON, "-B", BUILD, "--package", folder,
+               "--archives", os.path.join(programs, "..", "lib")])
+    return folder
+
+
 class WithPython(Railgun):
     def run(self, work: str, stream: str, options: Options) -> Run:
         words = [PYTHON, "-B", LOAD, *work.split(), f"127.0.0.1:{self.port()}", stream,
                  str(options["count"])]
-        return self.measure(Command(words, {"PYTHONPATH": self.settings.tool("python")}))
+        return self.measure(Command(words, {"PYTHONPATH": library(self.settings.programs)}))
 
 
 def on_one_node(settings: Settings) -> Section:
-    output_of([PYTHON, "-B", BUILD, "--package", settings.tool("python"),
-               "--archives", os.path.join(settings.programs, "..", "lib")])
     many, few = {"count": settings.records(3_000_000)}, {"count": settings.records(2_000)}
     steps = [step for form in ("blocking", "asyncio") for step in (
         Step(f"publish in the background, {form}", f"{form} publish", form, many),

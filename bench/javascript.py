@@ -1,4 +1,5 @@
 """The rows about the library for JavaScript, beside nats.js with JetStream."""
+import functools
 import os
 
 import report
@@ -13,6 +14,19 @@ from settings import Settings
 LOAD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "javascript_load")
 PACKAGE = os.path.join(LOAD, "..", "..", "sdk", "js")
 OUR_IN_FLIGHT, THEIR_IN_FLIGHT = 4096, 512
+
+
+def install(folder: str) -> None:
+    if not os.path.isdir(os.path.join(folder, "node_modules")):
+        output_of(["npm", "ci", "--prefix", folder])
+
+
+@functools.cache
+def built_library() -> str:
+    """Builds our library. Returns the file that a program imports."""
+    install(PACKAGE)
+    output_of(["npm", "run", "--prefix", PACKAGE, "build"])
+    return os.path.join(PACKAGE, "dist", "node.js")
 
 
 def load(library: str, work: str, port: int, options: Options) -> Command:
@@ -35,10 +49,8 @@ def on_one_node(settings: Settings) -> Section:
         options = {"count": settings.records(count), "inflight": in_flight}
         return [Step(PUBLISH, "publish", "s", options), Step(CONSUME, "consume", "s", options)]
 
-    for folder in (PACKAGE, LOAD):
-        if not os.path.isdir(os.path.join(folder, "node_modules")):
-            output_of(["npm", "ci", "--prefix", folder])
-    output_of(["npm", "run", "--prefix", PACKAGE, "build"])
+    install(LOAD)
+    built_library()
     ours = Side(OURS, lambda: RailgunFromNode(settings, settings.programs),
                 steps(3_000_000, OUR_IN_FLIGHT))
     results = compare(settings, [ours], lambda: [

@@ -9,6 +9,7 @@ import sys
 import time
 
 import ageing
+import features
 import machine
 import many_disks
 import many_readers
@@ -85,7 +86,7 @@ def measure(settings: Settings, names: list[str]) -> list[list[str]]:
 
 
 def main() -> None:
-    known = [*THINGS, *ageing.ROWS, "timers", "disks"]
+    known = [*THINGS, *ageing.ROWS, *features.SCENES, "timers", "disks"]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", default="build/release/bin", help="the programs to measure")
     parser.add_argument("--timers", type=int, nargs="+", default=many_timers.SIZES, metavar="N",
@@ -103,10 +104,12 @@ def main() -> None:
     settings = Settings(os.path.abspath(arguments.bin), "", 1, False)
     things = [name for name in names if name in THINGS]
     aged = [name for name in names if name in ageing.ROWS]
+    scenes = [name for name in names if name in features.SCENES]
     rows = [row for first in range(0, len(things), NODES_AT_ONCE)
             for row in measure(settings, things[first:first + NODES_AT_ONCE])]
     tables = [report.table(["", *COLUMNS], rows)] if rows else []
     tables += [ageing.table(settings, aged)] if aged else []
+    tables += [features.table(settings, scenes)] if scenes else []
     if "timers" in names:
         tables.append(many_timers.table(settings, arguments.timers, arguments.parts))
     tables += [many_disks.table(settings)] if "disks" in names else []

@@ -37,7 +37,7 @@ frameworks)
     packages="$packages $check php-cli php-amqp php-symfony-messenger php-symfony-amqp-messenger php-symfony-event-dispatcher php-symfony-service-contracts"
     command -v npm > /dev/null || packages="$packages npm"
     ;;
-bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 kcat openssl python3 python3-kafka python3-confluent-kafka python3-pika" ;;
+bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 kcat openssl python3 python3-kafka python3-confluent-kafka python3-pika python3-cryptography" ;;
 *) echo "deps.sh: there is no purpose '$1'" >&2; exit 2 ;;
 esac
 # The folders that need packages from npm.
