@@ -1,8 +1,10 @@
-/* guest_rules: see the header. Owns nothing. Must never let a rule hold in two namespaces. */
+/* guest_rules: see the header. Must never let a rule hold in two namespaces. */
 #include "common/access/guest_rules.h"
 
 #include "common/access/roles.h"
 #include "common/access/rule.h"
+#include "common/base/hash.h"
+#include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
 
@@ -15,14 +17,12 @@ static struct rule rule_of(const char *text)
 
 enum { ALLOWS = 1, DENIES = 2 };
 
-/* Does a rule of these kinds name the namespace? NULL stands for any namespace. */
-static bool has_rule(char *const *texts, size_t count, unsigned kinds,
-                     const struct span *namespace_)
+/* Does a rule of these kinds name a namespace? */
+static bool has_rule(char *const *texts, size_t count, unsigned kinds)
 {
     for (size_t i = 0; i < count; i++) {
         struct rule rule = rule_of(texts[i]);
-        if (rule.namespace_.size != 0 && (kinds & (rule.is_deny ? DENIES : ALLOWS)) != 0 &&
-            (namespace_ == NULL || span_equal(rule.namespace_, *namespace_))) {
+        if (rule.namespace_.size != 0 && (kinds & (rule.is_deny ? DENIES : ALLOWS)) != 0) {
             return true;
         }
     }
@@ -31,7 +31,7 @@ static bool has_rule(char *const *texts, size_t count, unsigned kinds,
 
 bool guest_rules_exist(char *const *texts, size_t count)
 {
-    return has_rule(texts, count, ALLOWS | DENIES, NULL);
+    return has_rule(texts, count, ALLOWS | DENIES);
 }
 
 Railgun__User guest_rules_pick(const Railgun__User *user, struct span namespace_, struct buf *room)
@@ -47,27 +47,73 @@ Railgun__User guest_rules_pick(const Railgun__User *user, struct span namespace_
     return copy;
 }
 
-bool guest_rules_admit(const Railgun__User *user, struct span namespace_)
-{
-    return has_rule(user->rules, user->n_rules, ALLOWS, &namespace_);
-}
-
 bool guest_rules_have_deny(const Railgun__User *user)
 {
-    return has_rule(user->rules, user->n_rules, DENIES, NULL);
+    return has_rule(user->rules, user->n_rules, DENIES);
+}
+
+/* --- the index --- */
+
+/* A user's rules for one namespace. */
+struct guest {
+    char **texts; /* they are borrowed from the user */
+    size_t count;
+    size_t capacity;
+    bool has_allow;
+    struct rules *rules; /* NULL until they are needed */
+};
+
+struct hash *guest_index_new(const Railgun__User *user)
+{
+    struct hash *index = hash_new();
+    for (size_t i = 0; i < user->n_rules; i++) {
+        struct rule rule = rule_of(user->rules[i]);
+        if (rule.namespace_.size == 0) {
+            continue;
+        }
+        struct guest *guest = hash_get(index, rule.namespace_);
+        if (guest == NULL) {
+            guest = MEM_NEW(struct guest);
+            (void) hash_put(index, rule.namespace_, guest); /* the key is new */
+        }
+        MEM_GROW(guest->texts, guest->count, guest->capacity, 4);
+        guest->texts[guest->count++] = user->rules[i];
+        guest->has_allow |= !rule.is_deny;
+    }
+    return index;
+}
+
+void guest_index_destroy(struct hash **index)
+{
+    HASH_EACH (struct guest, guest, *index) {
+        rules_destroy(&guest->rules);
+        mem_free(guest->texts);
+    }
+    hash_destroy_all(index);
+}
+
+bool guest_rules_admit(const struct users *users, const Railgun__User *user, struct span namespace_)
+{
+    const struct guest *guest = hash_get(users_guest_index(users, user), namespace_);
+    return guest != NULL && guest->has_allow;
 }
 
 struct rights rights_in_namespace(const struct users *users, const Railgun__User *user,
                                   struct span namespace_)
 {
-    LOCAL_BUF(room);
     const char *home = or_empty(user->namespace_);
     if ((user_verbs(user) & ACCESS_OPERATE) != 0 || span_is(namespace_, home) ||
         (home[0] == '\0' && span_is(namespace_, NAME_NAMESPACE))) {
         return (struct rights){user_verbs(user), rules_ref(users_rules(users, user))};
     }
-    Railgun__User guest = guest_rules_pick(user, namespace_, &room);
-    return (struct rights){.rules = rules_new(guest.rules, guest.n_rules)};
+    struct guest *guest = hash_get(users_guest_index(users, user), namespace_);
+    if (guest == NULL) {
+        return (struct rights){0};
+    }
+    if (guest->rules == NULL) {
+        guest->rules = rules_new(guest->texts, guest->count);
+    }
+    return (struct rights){.rules = rules_ref(guest->rules)};
 }
 
 void rights_release(struct rights *self)

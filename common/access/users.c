@@ -3,6 +3,7 @@
 
 #include "common/access/binding.h"
 #include "common/access/cert_name.h"
+#include "common/access/guest_rules.h"
 #include "common/access/reserved.h"
 #include "common/access/roles.h"
 #include "common/access/token.h"
@@ -34,6 +35,7 @@ struct entry {
     size_t size;
     size_t index;
     struct rules *rules; /* NULL until they are needed */
+    struct hash *guests; /* likewise; see guest_index_new */
     struct bound *bound; /* one for each binding */
 };
 
@@ -94,6 +96,7 @@ static bool user_is_valid(const Railgun__User *user)
 static void entry_free(struct entry *self)
 {
     rules_destroy(&self->rules);
+    guest_index_destroy(&self->guests);
     SCAN_FREE(&self->user);
     SCAN_FREE(&self->quota);
     mem_free(self->bound);
@@ -445,6 +448,15 @@ struct rules *users_rules(const struct users *self, const Railgun__User *user)
         entry->rules = rules_of_user(entry->user);
     }
     return entry->rules;
+}
+
+const struct hash *users_guest_index(const struct users *self, const Railgun__User *user)
+{
+    struct entry *entry = hash_get(self->users.by_name, span_of(user->name));
+    if (entry->guests == NULL) {
+        entry->guests = guest_index_new(entry->user);
+    }
+    return entry->guests;
 }
 
 const struct reserved *users_reserved(const struct users *self)

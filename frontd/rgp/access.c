@@ -236,11 +236,12 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     if (name != NULL && user == NULL) {
         return frame_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
-    struct span namespace_ = user == NULL || guest_rules_admit(user, self->namespace_)
+    const struct users *all = catalog_users(self->frontd->catalog);
+    struct span namespace_ = user == NULL || guest_rules_admit(all, user, self->namespace_)
                                  ? self->namespace_
                                  : span_of_field(user->namespace_);
     __attribute__((cleanup(rights_release))) struct rights rights =
-        user != NULL ? rights_in_namespace(catalog_users(self->frontd->catalog), user, namespace_)
+        user != NULL ? rights_in_namespace(all, user, namespace_)
                      : (struct rights){.verbs = self->who.verbs};
     const struct named_rules named = {rights.rules, self->frontd->catalog, namespace_, false};
     if (wish.kind == RULES_SUBJECT && !rules_have(rights.rules, RULES_SUBJECT)) {

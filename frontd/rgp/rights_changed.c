@@ -21,10 +21,10 @@ static bool keeps_namespace(const struct session *session)
     if (session->who.user == NULL || (session->who.verbs & ACCESS_OPERATE) != 0) {
         return true;
     }
-    const Railgun__User *user =
-        users_find(catalog_users(session->frontd->catalog), span_of(session->who.user));
+    const struct users *users = catalog_users(session->frontd->catalog);
+    const Railgun__User *user = users_find(users, span_of(session->who.user));
     return user != NULL && (span_is(session->namespace_, user->namespace_) ||
-                            guest_rules_admit(user, session->namespace_));
+                            guest_rules_admit(users, user, session->namespace_));
 }
 
 static void check_consumers(struct session *session)

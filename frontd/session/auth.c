@@ -352,7 +352,8 @@ static int greet_user(struct session *session, const Railgun__Hello *hello,
     }
     const Railgun__User *user = credential->user;
     if (!may_use_namespace(user_verbs(user), hello->namespace_, user->namespace_) &&
-        !guest_rules_admit(user, span_of(hello->namespace_))) {
+        !guest_rules_admit(catalog_users(session->frontd->catalog), user,
+                           span_of(hello->namespace_))) {
         (void) snprintf(self->detail, sizeof(self->detail), "user %s may use only the namespace %s",
                         user->name, user->namespace_);
         return refuse(credential, self->detail);
@@ -464,13 +465,13 @@ int auth_greet(struct session *session, const Railgun__Hello *hello, const char 
 /* Returns false if the session may not use this other namespace. */
 static bool change_namespace(struct session *session, const char *namespace_)
 {
-    const Railgun__User *user =
-        users_find(catalog_users(session->frontd->catalog), span_of_field(session->who.user));
+    const struct users *users = catalog_users(session->frontd->catalog);
+    const Railgun__User *user = users_find(users, span_of_field(session->who.user));
     if ((session->who.verbs & ACCESS_OPERATE) != 0) {
         session_set_namespace(session, namespace_);
         return true;
     }
-    if (user == NULL || !guest_rules_admit(user, span_of(namespace_))) {
+    if (user == NULL || !guest_rules_admit(users, user, span_of(namespace_))) {
         return false;
     }
     session_set_namespace(session, namespace_);

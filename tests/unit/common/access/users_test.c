@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/access/guest_rules.h"
 #include "common/access/roles.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
@@ -68,6 +69,39 @@ TEST(users_are_found_by_name_and_by_token)
     ck_assert_str_eq(who_has(users, "cccccccc", 1), "nobody");
     ck_assert_uint_eq(user_verbs(users_find(users, span_of("shop"))), ACCESS_PUB);
     ck_assert_uint_eq(user_verbs(users_find(users, span_of("till"))), ACCESS_SUB | ACCESS_CONSUME);
+}
+
+TEST(the_rules_for_another_namespace_are_made_once_until_the_user_changes)
+{
+    struct users *users CLOSED_BY(users_destroy) = users_new();
+    char *rules[] = {TEXT("allow pub games/stream:a"), TEXT("deny pub bank/stream:a"),
+                     TEXT("allow sub games/stream:b"), TEXT("allow pub shop/stream:a")};
+    Railgun__Access access = RAILGUN__ACCESS__INIT;
+    access.has_op = 1;
+    access.op = RAILGUN__ACCESS__OP__SET_ROLES;
+    access.user = TEXT("ann");
+    access.rules = rules;
+    access.n_rules = 4;
+    ck_assert_int_eq(ADD(users, "ann", "write", "aaaaaaaa"), 0);
+    ck_assert_int_eq(users_change(users, &access, 1, &detail), 0);
+    const Railgun__User *ann = users_find(users, span_of("ann"));
+    ck_assert(guest_rules_admit(users, ann, span_of("games")));
+    ck_assert(!guest_rules_admit(users, ann, span_of("bank")));
+    ck_assert(!guest_rules_admit(users, ann, span_of("other")));
+    struct rights first = rights_in_namespace(users, ann, span_of("games"));
+    struct rights second = rights_in_namespace(users, ann, span_of("games"));
+    ck_assert_uint_eq(rules_count(first.rules), 2);
+    ck_assert_ptr_eq(first.rules, second.rules);
+    rights_release(&second);
+
+    access.rules = rules + 3;
+    access.n_rules = 1;
+    ck_assert_int_eq(users_change(users, &access, 2, &detail), 0);
+    ann = users_find(users, span_of("ann"));
+    ck_assert(!guest_rules_admit(users, ann, span_of("games")));
+    ck_assert_ptr_null(rights_in_namespace(users, ann, span_of("games")).rules);
+    ck_assert_uint_eq(rules_count(first.rules), 2); /* a session may still hold them */
+    rights_release(&first);
 }
 
 TEST(a_user_has_several_tokens_until_they_are_revoked_or_over)
