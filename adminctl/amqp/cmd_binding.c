@@ -67,9 +67,19 @@ static void add_bindings_of(void *ud, const struct amqp_shown *object, bool is_e
     }
 }
 
+/* The destination may be given by its AMQP name or by its native name. So only the beginning that
+ * both would share can narrow the lists. */
 static int add_bindings(struct ctl *ctl, void *ud)
 {
-    return topology_walk(ctl, add_bindings_of, ud);
+    LOCAL_BUF(prefix);
+    struct span given = span_or_empty(given_destination);
+    if (given.size != 0) {
+        amqp_name_encode(&prefix, given);
+    }
+    while (!span_begins_with(given, buf_span(&prefix))) {
+        prefix.size--;
+    }
+    return topology_walk(ctl, buf_text(&prefix), add_bindings_of, ud);
 }
 
 static int binding_ls(struct ctl *ctl)

@@ -47,18 +47,18 @@ static int visit_exchange(void *ud, const Railgun__ListItem *item)
     return 0;
 }
 
-int topology_walk(struct ctl *ctl, topology_visit_fn *visit, void *ud)
+int topology_walk(struct ctl *ctl, const char *prefix, topology_visit_fn *visit, void *ud)
 {
     json_auto_t *gateways = json_object();
     struct walk self = {visit, ud, gateways};
     Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
-                             WITH(details, true)};
+                             .prefix = borrowed(prefix), WITH(details, true)};
     int result = namespaces_walk(ctl, &request, "list the queues", note_queue, &self);
     if (result != 0) {
         return result;
     }
     const Railgun__List routes = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
-                                  WITH(routes, true)};
+                                  .prefix = borrowed(prefix), WITH(routes, true)};
     result = namespaces_walk(ctl, &routes, "list the bindings", visit_stream, &self);
     if (result != 0) {
         return result;

@@ -98,6 +98,8 @@ def test_bindings_and_policies_are_listed(node: Node) -> None:
         ("in", "amq.fanout", "exchange", "b", ""), ("in", "sort", "exchange", "#", "")]
     assert rows("bindings", "--source", "sort")[0][2:] == ("queue", "", "pages=3")
     assert [row[3] for row in rows("binding", "ls", "--destination", "jobs ü")] == ["a.#"]
+    assert [row[3] for row in rows("binding", "ls", "--destination", "sort")] == ["#"]
+    assert not rows("binding", "ls", "--destination", "jobs")
     assert sorted(rows("policy", "ls")) == [
         ("cap", "operator", "", "queues", 0, "message-ttl=9000"),
         ("short", "user", "^jobs", "queues", -1, "max-length=5")]
