@@ -94,9 +94,11 @@ uint64_t amqp_hash_message(struct span arguments, const struct amqp_message *mes
         property != AMQP_PROPERTY_COUNT ? message->properties[property] : message->key, 0);
 }
 
-double amqp_hash_score(uint64_t message_hash, struct span name, bool is_exchange, double weight)
+double amqp_hash_score(uint64_t message_hash, struct span name, bool is_exchange, double weight,
+                       double best)
 {
     uint64_t bits = hash_bytes(name, message_hash + is_exchange) >> 12;
     double uniform = ((double) bits + 0.5) * 0x1p-52; /* above 0 and below 1 */
-    return weight / -log(uniform);
+    /* -log(x) exceeds 1 - x. The factor leaves far more room than rounding needs. */
+    return weight < best * (1 - uniform) * 0.999 ? 0 : weight / -log(uniform);
 }

@@ -22,7 +22,9 @@ double amqp_hash_weight(struct span binding_key);
 /* Hash the routing key, or the header or property that the exchange's `arguments` name. All
  * messages that lack the header or property get the same hash. */
 uint64_t amqp_hash_message(struct span arguments, const struct amqp_message *message);
-/* `name` is the destination's native name. The score is above 0 if the weight is. */
-double amqp_hash_score(uint64_t message_hash, struct span name, bool is_exchange, double weight);
+/* `name` is the destination's native name. The score is above 0 if the weight is. A score below
+ * `best` may be returned as 0, which saves computing a logarithm for nearly every destination. */
+double amqp_hash_score(uint64_t message_hash, struct span name, bool is_exchange, double weight,
+                       double best);
 
 #endif

@@ -43,7 +43,8 @@ struct import_vhost {
     struct hash *by_name[2]; /* queues and exchanges, by their native names */
     struct list things;
     struct buf policies; /* the relay's `gateway` */
-    struct buf batch;    /* an EnsureAll */
+    struct amqp_policies *matcher;
+    struct buf batch; /* an EnsureAll */
     size_t batch_things;
     bool batch_has_relay;
 };
@@ -517,7 +518,9 @@ static int plan_thing(struct import_vhost *self, struct thing *thing)
     struct amqp_declared declared;
     bool is_amqp = settle(self, thing, &room, &declared, &problem);
     declared.vhost = span_of(self->name);
-    declared.policy = amqp_policy_find(buf_span(&self->policies), &declared, &policy);
+    declared.policy =
+        amqp_policies_match(self->matcher, buf_span(&self->policies), &declared, &policy)
+            .definition;
     if (is_amqp && problem.size == 0) {
         (void) (thing->is_exchange ? amqp_exchange_check
                                    : amqp_queue_check)(&declared, &problem); /* `problem` tells */
@@ -604,7 +607,8 @@ struct import_vhost *import_vhost_new(struct definitions *file, const char *name
                                   .removed_policy = removed_policy,
                                   .name = name,
                                   .items = json_object_get(file->by_vhost, name),
-                                  .by_name = {hash_new(), hash_new()}};
+                                  .by_name = {hash_new(), hash_new()},
+                                  .matcher = amqp_policies_new()};
     list_init(&self->things);
     return self;
 }
@@ -636,6 +640,7 @@ void import_vhost_destroy(struct import_vhost **self)
         thing_free(thing);
     }
     buf_release(&vhost->policies);
+    amqp_policies_destroy(&vhost->matcher);
     buf_release(&vhost->batch);
     MEM_FREE(*self);
 }

@@ -1,4 +1,4 @@
-/* amqp_policy: see the header. Owns nothing. A pattern must not hold up its caller for long. */
+/* amqp_policy: see the header. A pattern must not hold up its caller for long. */
 #include "common/gateways/amqp_policy.h"
 
 #include <inttypes.h>
@@ -7,7 +7,9 @@
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <pcre2.h>
 
+#include "common/base/invariant.h"
 #include "common/base/label.h"
+#include "common/base/mem.h"
 #include "common/base/text.h"
 #include "common/gateways/amqp_queue.h"
 #include "common/gateways/amqp_text.h"
@@ -51,21 +53,6 @@ static int take_step(pcre2_callout_block *block, void *ud)
     unsigned *steps = ud;
     (void) block;
     return ++*steps > STEPS_MAX ? PCRE2_ERROR_CALLOUT : 0;
-}
-
-static bool matches(struct span pattern, struct span name)
-{
-    unsigned steps = 0;
-    pcre2_code *code = compile(pattern);
-    pcre2_match_context *context = pcre2_match_context_create(NULL);
-    pcre2_match_data *match = pcre2_match_data_create(1, NULL);
-    bool is_match = code != NULL && context != NULL && match != NULL &&
-                    pcre2_set_callout(context, take_step, &steps) == 0 &&
-                    pcre2_match(code, name.data, name.size, 0, 0, match, context) >= 0;
-    pcre2_match_data_free(match);
-    pcre2_match_context_free(context);
-    pcre2_code_free(code);
-    return is_match;
 }
 
 /* --- checking --- */
@@ -211,12 +198,34 @@ void amqp_policy_remove(struct buf *gateway, const struct amqp_policy *self)
     buf_set(gateway, buf_span(&kept));
 }
 
+/* --- matching --- */
+
+enum object_kind { KIND_EXCHANGE, KIND_CLASSIC, KIND_QUORUM, KIND_COUNT };
+
+/* A policy that has been read. */
+struct prepared {
+    struct amqp_policy policy; /* borrows from `room` */
+    struct buf room;
+    bool applies[KIND_COUNT];
+    pcre2_code *code; /* NULL until it is needed */
+};
+
+struct amqp_policies {
+    struct buf gateway; /* the text that `all` was read from */
+    struct prepared *all;
+    size_t count;
+    size_t capacity;
+    pcre2_match_context *context;
+    pcre2_match_data *match;
+    unsigned steps; /* of the current match */
+};
+
 /* As in RabbitMQ, a queue ignores the whole policy if its type lacks one of the keys. */
-static bool applies(const struct amqp_policy *self, const struct amqp_declared *object)
+static bool applies(const struct amqp_policy *self, enum object_kind kind)
 {
-    bool is_quorum = amqp_queue_is_quorum(object);
+    bool is_quorum = kind == KIND_QUORUM;
     struct amqp_value value;
-    if (object->is_exchange) {
+    if (kind == KIND_EXCHANGE) {
         return text_is_among(self->apply_to, "all exchanges");
     }
     for (struct span rest = self->definition, key; amqp_table_next(&rest, &key, &value);) {
@@ -228,20 +237,80 @@ static bool applies(const struct amqp_policy *self, const struct amqp_declared *
                          is_quorum ? "all queues quorum_queues" : "all queues classic_queues");
 }
 
-struct amqp_policy amqp_policy_of(struct span gateway, const struct amqp_declared *object,
-                                  bool is_operators, struct buf *room)
+static void forget_all(struct amqp_policies *self)
 {
-    struct span best = span_of(""); /* the text whose first policy is the best one */
-    int64_t best_priority = INT64_MIN;
-    struct amqp_policy policy;
-    for (struct span from = gateway; amqp_policy_next(&gateway, room, &policy); from = gateway) {
-        if (policy.is_operators == is_operators && policy.priority > best_priority &&
-            applies(&policy, object) && matches(policy.pattern, object->name)) {
-            best = from;
-            best_priority = policy.priority;
+    for (; self->count != 0; self->count--) {
+        buf_release(&self->all[self->count - 1].room);
+        pcre2_code_free(self->all[self->count - 1].code);
+    }
+}
+
+static void read_all(struct amqp_policies *self, struct span gateway)
+{
+    struct prepared next = {0};
+    forget_all(self);
+    buf_set(&self->gateway, gateway);
+    for (; amqp_policy_next(&gateway, &next.room, &next.policy); next = (struct prepared){0}) {
+        for (enum object_kind kind = 0; kind < KIND_COUNT; kind++) {
+            next.applies[kind] = applies(&next.policy, kind);
+        }
+        MEM_GROW(self->all, self->count, self->capacity, 4);
+        self->all[self->count++] = next;
+    }
+    buf_release(&next.room);
+}
+
+struct amqp_policies *amqp_policies_new(void)
+{
+    struct amqp_policies *self = MEM_NEW(struct amqp_policies);
+    self->context = pcre2_match_context_create(NULL);
+    self->match = pcre2_match_data_create(1, NULL);
+    INVARIANT(self->context != NULL && self->match != NULL);
+    (void) pcre2_set_callout(self->context, take_step, &self->steps); /* returns 0 */
+    return self;
+}
+
+void amqp_policies_destroy(struct amqp_policies **self)
+{
+    struct amqp_policies *policies = *self;
+    if (policies == NULL) {
+        return;
+    }
+    forget_all(policies);
+    pcre2_match_data_free(policies->match);
+    pcre2_match_context_free(policies->context);
+    buf_release(&policies->gateway);
+    mem_free(policies->all);
+    MEM_FREE(*self);
+}
+
+static bool matches(struct amqp_policies *self, struct prepared *one, struct span name)
+{
+    if (one->code == NULL) {
+        one->code = compile(one->policy.pattern);
+    }
+    self->steps = 0;
+    return one->code != NULL &&
+           pcre2_match(one->code, name.data, name.size, 0, 0, self->match, self->context) >= 0;
+}
+
+/* Find the matching policy of this kind with the highest priority. It is zeroed if there is none. */
+static struct amqp_policy best_of(struct amqp_policies *self, const struct amqp_declared *object,
+                                  bool is_operators)
+{
+    enum object_kind kind = object->is_exchange            ? KIND_EXCHANGE
+                            : amqp_queue_is_quorum(object) ? KIND_QUORUM
+                                                           : KIND_CLASSIC;
+    const struct amqp_policy *best = NULL;
+    for (size_t i = 0; i < self->count; i++) {
+        struct prepared *one = &self->all[i];
+        if (one->policy.is_operators == is_operators && one->applies[kind] &&
+            one->policy.priority > (best != NULL ? best->priority : INT64_MIN) &&
+            matches(self, one, object->name)) {
+            best = &one->policy;
         }
     }
-    return amqp_policy_next(&best, room, &policy) ? policy : (struct amqp_policy){0};
+    return best != NULL ? *best : (struct amqp_policy){0};
 }
 
 /* The lower number wins, and a negative delivery limit is none. Of texts, the operator's wins. */
@@ -254,13 +323,8 @@ static struct amqp_value stricter(struct amqp_value operators, struct amqp_value
     return is_lower ? usual : operators;
 }
 
-struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
-                             struct buf *room)
+static struct span merge(struct span usual, struct span limits, struct buf *room)
 {
-    LOCAL_BUF(usual_room);
-    LOCAL_BUF(limits_room);
-    struct span usual = amqp_policy_of(gateway, object, false, &usual_room).definition;
-    struct span limits = amqp_policy_of(gateway, object, true, &limits_room).definition;
     struct amqp_value value;
     buf_reset(room);
     for (struct span rest = usual, key; amqp_table_next(&rest, &key, &value);) {
@@ -272,6 +336,18 @@ struct span amqp_policy_find(struct span gateway, const struct amqp_declared *ob
         amqp_put_field(room, key, stricter(value, amqp_table_find(usual, key)));
     }
     return buf_span(room);
+}
+
+struct amqp_policy_match amqp_policies_match(struct amqp_policies *self, struct span gateway,
+                                             const struct amqp_declared *object, struct buf *room)
+{
+    if (!span_equal(gateway, buf_span(&self->gateway))) {
+        read_all(self, gateway);
+    }
+    struct amqp_policy usual = best_of(self, object, false);
+    struct amqp_policy operators = best_of(self, object, true);
+    return (struct amqp_policy_match){usual.name, operators.name,
+                                      merge(usual.definition, operators.definition, room)};
 }
 
 /* --- the default type --- */

@@ -28,13 +28,21 @@ bool amqp_policy_is_same(const struct amqp_policy *self, const struct amqp_polic
 void amqp_policy_remove(struct buf *gateway, const struct amqp_policy *self);
 /* Read the next policy of that text. The result borrows from `room`, whose content is replaced. */
 bool amqp_policy_next(struct span *gateway, struct buf *room, struct amqp_policy *ret_policy);
-/* Find the matching policy of this kind with the highest priority; its name is empty if there is
- * none. The result borrows from `room`, whose content is replaced. */
-struct amqp_policy amqp_policy_of(struct span gateway, const struct amqp_declared *object,
-                                  bool is_operators, struct buf *room);
-/* Merge the definitions of both kinds, for `object->policy`. For `room`, see above. */
-struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
-                             struct buf *room);
+
+/* Matches queues and exchanges with policies. It keeps the policies of the last text, with their
+ * compiled patterns, because callers match many objects with the same text. */
+struct amqp_policies *amqp_policies_new(void);
+void amqp_policies_destroy(struct amqp_policies **self);
+
+struct amqp_policy_match {
+    /* The best policy of each kind; empty: there is none. Valid until the next match. */
+    struct span name;
+    struct span operators_name;
+    struct span definition; /* both merged, for `object->policy` */
+};
+/* The definition borrows from `room`, whose content is replaced. */
+struct amqp_policy_match amqp_policies_match(struct amqp_policies *self, struct span gateway,
+                                             const struct amqp_declared *object, struct buf *room);
 
 /* The vhost's default type of queues is another line of that text: `amqp.queue_type=quorum`. */
 void amqp_default_type_set(struct buf *gateway, bool is_quorum);

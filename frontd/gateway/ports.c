@@ -239,6 +239,11 @@ void ports_begin_amqp(struct session *session)
     port->module->begin(port->state, session);
 }
 
+void *ports_amqp_state(const struct frontd *frontd)
+{
+    return frontd->ports->all[PORT_AMQP].state;
+}
+
 void ports_report(const struct ports *self, struct buf *out)
 {
     for (size_t i = 0; self != NULL && i < PORT_PUBLISHED; i++) {

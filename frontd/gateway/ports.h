@@ -38,6 +38,8 @@ const struct listener *ports_listener(const struct frontd *frontd, const char *n
 bool ports_have(const struct frontd *frontd, uint64_t number);
 /* Let the AMQP gateway, which must be on, serve a new session that has come through no port. */
 void ports_begin_amqp(struct session *session);
+/* The state of that module. */
+void *ports_amqp_state(const struct frontd *frontd);
 
 /* Is this the number of Kafka's second port? */
 bool ports_is_published(const struct frontd *frontd, uint16_t number);

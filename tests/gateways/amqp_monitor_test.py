@@ -311,6 +311,26 @@ def test_a_binding_is_deleted_by_its_own_properties_key(node: Node) -> None:
     assert sorted(each["routing_key"] for each in api(pair)) == ["%23", "~"]
 
 
+def test_the_bindings_of_a_source_are_those_of_the_whole_list(node: Node) -> None:
+    api = Caller(node)
+    api("PUT vhosts/from", 201)
+    for kind, name in ("q", "z"), ("e", "b"), ("q", "a ü"), ("e", "a"), ("q", "b"):
+        is_queue, name = kind == "q", quote(name)
+        api(f"PUT {'queues' if is_queue else 'exchanges'}/from/{name}", 201,
+            {} if is_queue else {"type": "direct"})
+        for source, key in ("direct", "2"), ("topic", "1"), ("direct", "1"), ("direct", "3"):
+            api(f"POST bindings/from/e/amq.{source}/{kind}/{name}", 201, routing_key=key)
+    api("DELETE bindings/from/e/amq.direct/q/b/2", 204)
+    api("DELETE queues/from/z", 204)
+    everything = api("bindings/from")
+    for source, count in ("amq.direct", 11), ("amq.topic", 4), ("amq.fanout", 0), ("", 2):
+        found = api(f"exchanges/from/{source or 'amq.default'}/bindings/source")
+        assert found == [each for each in everything if each["source"] == source]
+        assert len(found) == count
+    assert api("bindings/from/e/amq.direct/q/b/1") in everything
+    api("bindings/from/e/amq.direct/q/b/2", 404)
+
+
 def test_definitions_go_out_and_come_back(node: Node) -> None:
     def of_vhost(definitions: Any) -> Any:
         sections = "permissions", "policies", "queues", "exchanges", "bindings"

@@ -6,4 +6,11 @@
 
 extern const struct gateway_module amqp_module;
 
+/* What the management API uses of the gateway, which must be on. */
+struct amqp_shared {
+    struct amqp_routes *routes;
+    struct amqp_policies *policies;
+};
+struct amqp_shared amqp_shared_of(const struct frontd *frontd);
+
 #endif

@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/report.h"
+#include "common/gateways/amqp_policy.h"
 #include "common/run/log.h"
 #include "common/wire/client.view.h"
 
@@ -548,6 +549,11 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Connections of AMQP clients whose publishes cannot be stored now.");
 }
 
+static void policies_end(void *policies)
+{
+    amqp_policies_destroy(policies);
+}
+
 static void *amqp_start(struct frontd *frontd, struct owner *owner)
 {
     struct amqp *self = OWNER_NEW(owner, struct amqp);
@@ -556,6 +562,8 @@ static void *amqp_start(struct frontd *frontd, struct owner *owner)
     owner_buf(owner, &self->out);
     owner_buf(owner, &self->rooms[0]);
     owner_buf(owner, &self->rooms[1]);
+    self->policies = amqp_policies_new();
+    owner_on_end(owner, policies_end, &self->policies);
     self->routing = (struct amqp_routing){
         amqp_routes_new(frontd, owner), amqp_holds_new(frontd, owner), chain_producers_new(owner)};
     self->received =
@@ -571,6 +579,12 @@ static void *amqp_start(struct frontd *frontd, struct owner *owner)
     metrics_source(metrics, put_metrics, self);
     amqp_relays_start(frontd, owner, &self->routing);
     return self;
+}
+
+struct amqp_shared amqp_shared_of(const struct frontd *frontd)
+{
+    const struct amqp *self = ports_amqp_state(frontd);
+    return (struct amqp_shared){self->routing.routes, self->policies};
 }
 
 static void amqp_report(const void *state, struct buf *out)

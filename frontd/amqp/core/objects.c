@@ -146,7 +146,9 @@ void amqp_take_policy(const struct amqp_client *client, struct amqp_declared *ob
 {
     const struct catalog_stream *relay = relay_of(client);
     if (relay != NULL) {
-        object->policy = amqp_policy_find(stream_spec_view(relay->spec).gateway, object, room);
+        struct span settings = stream_spec_view(relay->spec).gateway;
+        object->policy =
+            amqp_policies_match(client->amqp->policies, settings, object, room).definition;
     }
 }
 

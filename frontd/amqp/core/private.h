@@ -21,6 +21,7 @@
 struct amqp {
     struct frontd *frontd;
     struct amqp_routing routing;
+    struct amqp_policies *policies;
     struct buf out;      /* these are empty between uses */
     struct buf rooms[2]; /* for a message that is being delivered */
     uint64_t lots;       /* the last amqp_sending.lot */

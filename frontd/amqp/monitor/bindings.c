@@ -2,16 +2,21 @@
  * it sees. The path may name a SOURCE, a destination (QUEUE or EXCHANGE), and PROPERTIES. */
 #include "frontd/amqp/monitor/private.h"
 
+#include "common/base/search.h"
+#include "common/base/str.h"
 #include "common/gateways/amqp_binding.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
 #include "common/wire/bindings.h"
 
+#include "frontd/amqp/core/amqp.h"
+#include "frontd/amqp/routing/routes.h"
 #include "frontd/session/auth.h"
 
-enum { LOOKS_MAX = 500 }; /* in one step */
+enum { LOOKS_MAX = 500 };   /* in one step */
+enum { CHOSEN_MAX = 2000 }; /* destinations of one source that are sorted in one step */
 /* The cursor's stage. Its lines are a copy of the bindings of its item, a destination. */
-enum { OF_STREAMS, OF_EXCHANGES, OF_NOTHING };
+enum { AT_START, OF_CHOSEN, OF_STREAMS, OF_EXCHANGES, OF_NOTHING };
 
 /* --- destinations --- */
 
@@ -19,6 +24,7 @@ struct destination {
     struct span native;
     struct span gateway;
     struct line_set *lines;
+    struct amqp_bound bound;
     bool is_exchange;
     bool is_queue;
     bool is_seen;
@@ -28,18 +34,20 @@ static struct destination of_stream(const struct manage_call *call,
                                     const struct catalog_stream *stream)
 {
     struct stream_spec_view spec = stream_spec_view(stream->spec);
-    return (struct destination){stream->name, spec.gateway, stream->bindings,
-                                .is_queue = spec.queue,
-                                .is_seen = auth_sees(manage_session(call), stream->name)};
+    return (struct destination){
+        stream->name,           spec.gateway,
+        stream->bindings,       .bound.stream = stream,
+        .is_queue = spec.queue, .is_seen = auth_sees(manage_session(call), stream->name)};
 }
 
 static struct destination of_exchange(const struct manage_call *call,
                                       const struct catalog_exchange *exchange)
 {
     struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
-    return (struct destination){exchange->name, spec.gateway, exchange->bindings,
-                                .is_exchange = true,
-                                .is_seen = auth_sees_exchange(manage_session(call), exchange)};
+    return (struct destination){
+        exchange->name,      spec.gateway,
+        exchange->bindings,  .bound.exchange = exchange,
+        .is_exchange = true, .is_seen = auth_sees_exchange(manage_session(call), exchange)};
 }
 
 void bindings_put_stream(struct buf *spec, const struct catalog_stream *stream)
@@ -60,20 +68,62 @@ static struct span name_in_path(const struct manage_call *call)
 }
 
 /* It is not seen if it does not exist. */
-static struct destination of_path(const struct manage_call *call)
+static struct destination of_name(const struct manage_call *call, struct span native,
+                                  bool is_exchange)
 {
-    LOCAL_BUF(native);
     const struct session *session = manage_session(call);
-    if (name_in_path(call).size != 0) {
-        amqp_name_encode(&native, name_in_path(call));
-    }
-    if (web_param(call->web, "QUEUE") != NULL) {
-        const struct catalog_stream *stream = session_stream(session, buf_span(&native));
+    if (!is_exchange) {
+        const struct catalog_stream *stream = session_stream(session, native);
         return stream != NULL ? of_stream(call, stream) : (struct destination){0};
     }
     const struct catalog_exchange *exchange =
-        catalog_find_exchange(manage_catalog(call), session->namespace_, buf_span(&native));
+        catalog_find_exchange(manage_catalog(call), session->namespace_, native);
     return exchange != NULL ? of_exchange(call, exchange) : (struct destination){0};
+}
+
+static struct destination of_path(const struct manage_call *call)
+{
+    LOCAL_BUF(native);
+    if (name_in_path(call).size != 0) {
+        amqp_name_encode(&native, name_in_path(call));
+    }
+    return of_name(call, buf_span(&native), web_param(call->web, "QUEUE") == NULL);
+}
+
+static struct span name_of(const struct amqp_bound *bound)
+{
+    return bound->stream != NULL ? bound->stream->name : bound->exchange->name;
+}
+
+/* The order of a walk through the catalogue: by name, and streams first. */
+static int compare_bound(const void *a, const void *b)
+{
+    const struct amqp_bound *one = a;
+    const struct amqp_bound *other = b;
+    int order = (one->stream == NULL) - (other->stream == NULL);
+    return order != 0 ? order : span_compare(name_of(one), name_of(other));
+}
+
+/* Note the destinations of the path's source in the cursor, each with the letter 'e' or 's' before
+ * its name. Returns false if the whole catalogue must be walked instead. */
+static bool choose_destinations(struct manage_call *call)
+{
+    struct span source = exchanges_param(call, "SOURCE");
+    if (source.size == 0) {
+        return false;
+    }
+    struct amqp_bound *all = MEM_NEW_ARRAY(CHOSEN_MAX, struct amqp_bound);
+    size_t count = amqp_routes_bound(amqp_shared_of(call->web->frontd).routes,
+                                     manage_session(call)->namespace_, source, all, CHOSEN_MAX);
+    bool has_all = count < CHOSEN_MAX;
+    sort_items(all, count, sizeof(all[0]), compare_bound);
+    for (size_t i = 0; has_all && i < count; i++) {
+        buf_append_byte(&call->cursor.chosen, all[i].stream == NULL ? 'e' : 's');
+        buf_append(&call->cursor.chosen, name_of(&all[i]));
+        buf_append_byte(&call->cursor.chosen, '\n');
+    }
+    mem_free(all);
+    return has_all;
 }
 
 /* --- one binding --- */
@@ -122,6 +172,41 @@ static bool fits_path(const struct manage_call *call, const struct amqp_binding 
     return span_equal(properties, buf_span(&own));
 }
 
+/* If PROPERTIES is the key of a binding without arguments, append that line and return true. */
+static bool put_plain_line(const struct manage_call *call, struct line_set *lines, struct buf *out)
+{
+    LOCAL_BUF(key);
+    LOCAL_BUF(line);
+    struct span properties = manage_param(call, "PROPERTIES");
+    if (properties.data == NULL || span_find(properties, '~') != properties.size ||
+        !web_decode(&key, properties, true)) {
+        return false;
+    }
+    amqp_binding_put(&line, &(struct amqp_binding){.source = exchanges_param(call, "SOURCE"),
+                                                   .key = span_of(buf_text(&key))});
+    if (!line_set_would_change(lines, buf_span(&line), span_of(""))) {
+        return false;
+    }
+    buf_append(out, buf_span(&line));
+    return true;
+}
+
+/* Append those lines of a destination that may fit the path, so that the others are not read. */
+static void put_candidates(const struct manage_call *call, const struct destination *destination,
+                           struct buf *out)
+{
+    struct span source = exchanges_param(call, "SOURCE");
+    if (!destination->is_seen || destination->lines == NULL) {
+        return;
+    }
+    if (source.data == NULL) {
+        buf_append(out, line_set_text(destination->lines));
+    } else if (!put_plain_line(call, destination->lines, out)) {
+        amqp_routes_put_lines_from(amqp_shared_of(call->web->frontd).routes, destination->bound,
+                                   source, SIZE_MAX, out);
+    }
+}
+
 static void add(struct manage_call *call, const struct amqp_binding *binding)
 {
     LOCAL_BUF(properties);
@@ -149,7 +234,8 @@ static void begin_destination(struct manage_call *call, struct destination desti
     if (call->is_export && declared.owner.size != 0) {
         return;
     }
-    buf_set(&cursor->lines, line_set_text(destination.lines));
+    buf_reset(&cursor->lines);
+    put_candidates(call, &destination, &cursor->lines);
     cursor->at = 0;
     json_decref(cursor->item);
     cursor->item =
@@ -157,6 +243,19 @@ static void begin_destination(struct manage_call *call, struct destination desti
     if (destination.is_queue && !call->is_export) { /* from the default exchange */
         add(call, &(struct amqp_binding){.source = span_of(""), .key = declared.name});
     }
+}
+
+static void begin_next_chosen(struct manage_call *call)
+{
+    struct manage_cursor *cursor = &call->cursor;
+    struct span rest = span_after(buf_span(&cursor->chosen), cursor->chosen_at);
+    struct span line = str_take(&rest, '\n');
+    cursor->chosen_at = cursor->chosen.size - rest.size;
+    if (line.size == 0) {
+        cursor->stage = OF_NOTHING;
+        return;
+    }
+    begin_destination(call, of_name(call, span_after(line, 1), line.data[0] == 'e'));
 }
 
 static void begin_next_destination(struct manage_call *call)
@@ -168,6 +267,13 @@ static void begin_next_destination(struct manage_call *call)
     if (name_in_path(call).data != NULL) {
         begin_destination(call, of_path(call));
         cursor->stage = OF_NOTHING;
+        return;
+    }
+    if (cursor->stage == AT_START) {
+        cursor->stage = choose_destinations(call) ? OF_CHOSEN : OF_STREAMS;
+    }
+    if (cursor->stage == OF_CHOSEN) {
+        begin_next_chosen(call);
         return;
     }
     const struct catalog_stream *stream =
@@ -261,29 +367,13 @@ void binding_post(struct manage_call *call)
     inner_run(call, &method, 201);
 }
 
-/* Return the lines among which the path's binding may be. If PROPERTIES is the key of a binding
- * without arguments, that is only its line, so that the others need not be searched. */
-static struct span candidates_of(const struct manage_call *call, struct line_set *lines,
-                                 struct buf *room)
-{
-    LOCAL_BUF(key);
-    struct span properties = manage_param(call, "PROPERTIES");
-    if (lines == NULL || span_find(properties, '~') != properties.size ||
-        !web_decode(&key, properties, true)) {
-        return line_set_text(lines);
-    }
-    amqp_binding_put(room, &(struct amqp_binding){.source = exchanges_param(call, "SOURCE"),
-                                                  .key = span_of(buf_text(&key))});
-    return line_set_would_change(lines, buf_span(room), span_of("")) ? buf_span(room)
-                                                                     : line_set_text(lines);
-}
-
 void binding_delete(struct manage_call *call)
 {
     LOCAL_BUF(room);
-    LOCAL_BUF(line);
-    struct destination destination = of_path(call);
-    struct span rest = candidates_of(call, destination.is_seen ? destination.lines : NULL, &line);
+    LOCAL_BUF(lines);
+    const struct destination destination = of_path(call);
+    put_candidates(call, &destination, &lines);
+    struct span rest = buf_span(&lines);
     for (struct amqp_binding binding; amqp_binding_next(&rest, &room, &binding);) {
         if (fits_path(call, &binding)) {
             const struct amqp_method method = method_of(call, false, &binding);

@@ -207,6 +207,7 @@ static void empty_cursor(struct manage_cursor *cursor)
 {
     buf_release(&cursor->after);
     buf_release(&cursor->lines);
+    buf_release(&cursor->chosen);
     json_decref(cursor->item);
     *cursor = (struct manage_cursor){0};
 }

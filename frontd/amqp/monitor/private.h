@@ -60,6 +60,8 @@ struct manage_cursor {
     struct buf after; /* the last native name */
     struct buf lines; /* what is still to be listed, from `at` on */
     size_t at;
+    struct buf chosen; /* bindings.c: the destinations that are left, from `chosen_at` on */
+    size_t chosen_at;
     json_t *item; /* one that is not complete; may be NULL */
 };
 

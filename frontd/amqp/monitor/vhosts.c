@@ -8,6 +8,7 @@
 #include "common/gateways/amqp_policy.h"
 #include "common/gateways/amqp_queue.h"
 
+#include "frontd/amqp/core/amqp.h"
 #include "frontd/rgp/handle.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/namespace_choice.h"
@@ -98,16 +99,19 @@ bool vhosts_source(struct manage_call *call)
 json_t *vhost_put_policy(const struct manage_call *call, const struct amqp_declared *object,
                          json_t *item)
 {
-    static const char *const fields[] = {"policy", "operator_policy"};
     LOCAL_BUF(room);
-    struct span settings = listing_needs(call, "policy") ? vhost_settings(call) : span_of("");
-    for (size_t kind = 0; kind < 2; kind++) {
-        struct span name = amqp_policy_of(settings, object, kind != 0, &room).name;
-        if (name.size != 0) {
-            value_set(item, fields[kind], value_of_text(name));
-        }
+    if (!listing_needs(call, "policy")) {
+        return json_object();
     }
-    return value_of_table(amqp_policy_find(settings, object, &room));
+    struct amqp_policy_match match = amqp_policies_match(amqp_shared_of(call->web->frontd).policies,
+                                                         vhost_settings(call), object, &room);
+    if (match.name.size != 0) {
+        value_set(item, "policy", value_of_text(match.name));
+    }
+    if (match.operators_name.size != 0) {
+        value_set(item, "operator_policy", value_of_text(match.operators_name));
+    }
+    return value_of_table(match.definition);
 }
 
 static bool list_policies(struct manage_call *call, bool are_operators)

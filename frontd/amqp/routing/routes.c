@@ -222,7 +222,7 @@ static void follow_one(struct amqp_routes *self, const struct amqp_hub *hub,
             continue;
         }
         struct span name = next != NULL ? next->stored->name : end->target.stream->name;
-        double score = amqp_hash_score(hash, name, next != NULL, weight);
+        double score = amqp_hash_score(hash, name, next != NULL, weight, best_score);
         if (score > best_score) {
             best = end;
             best_score = score;

@@ -5,6 +5,7 @@
 #include "common/base/name.h"
 #include "common/base/rand.h"
 #include "common/gateways/amqp_binding.h"
+#include "common/gateways/amqp_hash.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_policy.h"
 #include "common/gateways/amqp_text.h"
@@ -251,6 +252,7 @@ TEST(only_the_matching_policy_with_the_highest_priority_applies)
         {"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!", "expires=3"},
     };
     LOCAL_BUF(gateway);
+    struct amqp_policies *policies CLOSED_BY(amqp_policies_destroy) = amqp_policies_new();
     ck_assert(policy_add(&gateway, "^(?!amq\\.)", "queues", 0, "expires=2"));
     ck_assert(policy_add(&gateway, "", "all", -1, "expires=1"));
     ck_assert(policy_add(&gateway, "^(?!amq\\.)", "queues", 0, "expires=3"));
@@ -264,7 +266,49 @@ TEST(only_the_matching_policy_with_the_highest_priority_applies)
         LOCAL_BUF(room);
         LOCAL_BUF(text);
         const struct amqp_declared queue = {.name = span_of(rows[i][0])};
-        amqp_text_put_table(&text, amqp_policy_find(buf_span(&gateway), &queue, &room));
+        amqp_text_put_table(
+            &text, amqp_policies_match(policies, buf_span(&gateway), &queue, &room).definition);
         ck_assert_str_eq(buf_text(&text), rows[i][1]);
     }
+}
+
+TEST(policies_are_read_again_only_when_their_text_changes)
+{
+    LOCAL_BUF(gateway);
+    LOCAL_BUF(room);
+    LOCAL_BUF(text);
+    struct amqp_policies *policies CLOSED_BY(amqp_policies_destroy) = amqp_policies_new();
+    const struct amqp_declared queue = {.name = span_of("jobs")};
+    ck_assert(policy_add(&gateway, "^jobs", "queues", 0, "expires=1"));
+    struct amqp_policy_match first =
+        amqp_policies_match(policies, buf_span(&gateway), &queue, &room);
+    ck_assert(span_is(first.name, "^jobs"));
+    buf_set(&text, buf_span(&gateway));
+    ck_assert_ptr_eq(amqp_policies_match(policies, buf_span(&text), &queue, &room).name.data,
+                     first.name.data);
+
+    ck_assert(policy_add(&gateway, "^jobs", "queues", 0, "expires=2")); /* of the same size */
+    buf_reset(&text);
+    amqp_text_put_table(
+        &text, amqp_policies_match(policies, buf_span(&gateway), &queue, &room).definition);
+    ck_assert_str_eq(buf_text(&text), "expires=2");
+    ck_assert_uint_eq(amqp_policies_match(policies, span_of(""), &queue, &room).name.size, 0);
+}
+
+TEST(a_hash_leaves_out_most_scores_but_never_one_that_would_win)
+{
+    enum { MESSAGES = 500, QUEUES = 200 };
+    unsigned computed = 0;
+    for (uint64_t message = 0; message < MESSAGES; message++) {
+        double best = 0;
+        for (unsigned queue = 0; queue < QUEUES; queue++) {
+            struct span name = span_make(&queue, sizeof(queue));
+            double whole = amqp_hash_score(message, name, false, 1 + queue % 7, 0);
+            double score = amqp_hash_score(message, name, false, 1 + queue % 7, best);
+            ck_assert(score == whole || (score == 0 && whole < best));
+            computed += score != 0;
+            best = score > best ? score : best;
+        }
+    }
+    ck_assert_uint_lt(computed, MESSAGES * QUEUES / 20);
 }
