@@ -72,9 +72,11 @@ class Site(Node):
 
     def asking(self, questions: dict[str, int]) -> Operations:
         """Each question is a path or a command of adminctl, with the items of its answer."""
-        for text, items in questions.items():
-            yield f"`{text}`", items, (functools.partial(self.http, text) if text[0] == "/" else
-                                       functools.partial(output_of, self.ctl() + text.split()))
+        def ask(text: str) -> object:
+            return self.http(text) if text[0] == "/" else output_of(self.ctl() + text.split())
+
+        return ((f"`{text}`", items, functools.partial(ask, text))
+                for text, items in questions.items())
 
     def define(self, queues: dict[str, Any], kind: str, keys: list[tuple[str, str]]) -> None:
         """Declares queues, and binds them to the exchange `wide`. The exchange `narrow` gets a
@@ -306,7 +308,7 @@ SCENES: dict[str, tuple[str, int, Callable[[Site, int], Operations]]] = {
     "amqp-consumers": ("consumers with priorities", 100, consumers),
     "amqp-limits": ("messages in a full queue", 2_000, limits),
     "amqp-connections": ("AMQP connections", 45, connections),
-    "priorities": ("levels of priority", 25, levels),
+    "levels": ("levels of priority", 25, levels),
     "listed-groups": ("groups of one stream", 200, functools.partial(groups, False)),
     "listed-streams": ("streams with a group", 200, functools.partial(groups, True)),
     "kafka-topics": ("topics of a Kafka group", 20, functools.partial(kafka_group, True)),

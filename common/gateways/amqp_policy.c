@@ -294,7 +294,7 @@ static bool matches(struct amqp_policies *self, struct prepared *one, struct spa
            pcre2_match(one->code, name.data, name.size, 0, 0, self->match, self->context) >= 0;
 }
 
-/* Find the matching policy of this kind with the highest priority. It is zeroed if there is none. */
+/* Find the matching policy of this kind with the highest priority; zeroed if there is none. */
 static struct amqp_policy best_of(struct amqp_policies *self, const struct amqp_declared *object,
                                   bool is_operators)
 {
