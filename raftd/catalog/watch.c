@@ -10,10 +10,17 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+/* Which revisions may share an event. The kinds of a revision's changes are combined with OR. */
+enum watch_kind {
+    WATCH_KEEPS = 1,         /* it deletes nothing */
+    WATCH_DELETES_GROUP = 2, /* of a stream whose retention does not depend on groups */
+    WATCH_ALONE = WATCH_KEEPS | WATCH_DELETES_GROUP,
+};
+
 /* The changes of one revision. */
 struct watch_change {
     struct buf content; /* fields of CatalogChanges, which are joined without decoding them */
-    bool deletes;
+    unsigned kind;      /* enum watch_kind; 0: nothing has changed */
 };
 
 struct watch_snapshot {
@@ -161,9 +168,23 @@ static void watch_put_bindings(struct watch *self, const struct catalog_change *
     VIEW_WRITE(&self->gathering.content, catalog_changes, .bindings_view = &item);
 }
 
+/* Before logd deletes the groups of an event, it removes the records that all groups have finished.
+ * With two deletions in one event, it would keep the records that only the first group has held. */
+static enum watch_kind watch_kind_of(const struct catalog_change *change)
+{
+    if (change->kind == CATALOG_GROUP_GONE) {
+        uint64_t retention = change->group->stream->spec.numbers[SPEC_STREAM_RETENTION];
+        return retention == RAILGUN__STREAM_SPEC__RETENTION__LIMITS ? WATCH_DELETES_GROUP
+                                                                    : WATCH_ALONE;
+    }
+    bool deletes = change->kind == CATALOG_STREAM_GONE || change->kind == CATALOG_EXCHANGE_GONE;
+    return deletes ? WATCH_ALONE : WATCH_KEEPS;
+}
+
 void watch_put(struct watch *self, const struct catalog_change *change)
 {
     struct watch_change *to = &self->gathering;
+    to->kind |= watch_kind_of(change);
     buf_reset(&self->item);
     switch (change->kind) {
     case CATALOG_STREAM_PUT:
@@ -177,7 +198,6 @@ void watch_put(struct watch *self, const struct catalog_change *change)
         break;
     case CATALOG_STREAM_GONE:
         pb_append_varint(&to->content, CATALOG_CHANGES__STREAMS_DELETED, change->stream->log_group);
-        to->deletes = true;
         break;
     case CATALOG_GROUP_PUT:
         catalog_group_pack(change->group, &self->item);
@@ -185,7 +205,6 @@ void watch_put(struct watch *self, const struct catalog_change *change)
         break;
     case CATALOG_GROUP_GONE:
         pb_append_varint(&to->content, CATALOG_CHANGES__GROUPS_DELETED, change->group->id);
-        to->deletes = true;
         break;
     case CATALOG_EXCHANGE_PUT:
         catalog_exchange_pack(change->exchange, &self->item);
@@ -194,7 +213,6 @@ void watch_put(struct watch *self, const struct catalog_change *change)
     case CATALOG_EXCHANGE_GONE:
         catalog_exchange_pack_name(change->exchange, &self->item);
         pb_append_bytes(&to->content, CATALOG_CHANGES__EXCHANGES_DELETED, buf_span(&self->item));
-        to->deletes = true;
         break;
     case CATALOG_BINDINGS_CHANGED:
         watch_put_bindings(self, change);
@@ -234,7 +252,7 @@ static void watch_forget_oldest(struct watch *self)
     self->bytes -= oldest->content.size;
     self->count--;
     buf_release(&oldest->content);
-    oldest->deletes = false;
+    oldest->kind = 0;
 }
 
 void watch_seal(struct watch *self)
@@ -260,7 +278,7 @@ void watch_restart(struct watch *self)
         watch_forget_oldest(self);
     }
     buf_release(&self->gathering.content);
-    self->gathering.deletes = false;
+    self->gathering.kind = 0;
     self->revision = catalog_revision(self->catalog);
     self->latest = NULL; /* outdated, but kept until all watchers have received it */
     LIST_EACH (struct watcher, watcher, &self->watchers, link) {
@@ -339,23 +357,23 @@ size_t watch_count(const struct watch *self)
 /* --- sending --- */
 
 /* Join the revisions after `position` into one event, as many as fit. The changes keep their
- * order, and a deletion is always sent alone. Returns the last revision in it. */
+ * order, and a deletion shares its event at most with other deletions of groups. Returns the last
+ * revision in the event. */
 static uint64_t watch_join(struct watch *self, uint64_t position)
 {
     buf_reset(&self->scratch);
     uint64_t at = position;
+    unsigned kind = 0;
     while (at < self->revision) {
         const struct watch_change *change = watch_slot(self, at + 1);
         bool is_first = at == position;
-        if (!is_first && (change->deletes ||
+        kind |= change->kind;
+        if (!is_first && (kind == WATCH_ALONE ||
                           self->scratch.size + change->content.size > (size_t) WATCH_EVENT_BYTES)) {
             break;
         }
         buf_append(&self->scratch, buf_span(&change->content));
         at++;
-        if (change->deletes) {
-            break;
-        }
     }
     pb_append_varint(&self->scratch, CATALOG_CHANGES__REVISION, at);
     return at;

@@ -9,8 +9,10 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/scan.h"
+#include "raftd/catalog/private.h"
 #include "raftd/catalog/watch.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
@@ -258,6 +260,45 @@ TEST(a_watcher_that_is_up_to_date_gets_only_new_changes)
     check_same(world, follower);
     buf_release(&command);
     world_destroy(world);
+}
+
+/* Returns how many events tell a watcher that a stream's groups are deleted, and that one of them
+ * is created again. */
+static unsigned events_for_deletions(unsigned groups, uint64_t retention)
+{
+    struct world *world = world_new();
+    struct follower *follower = &world->followers[0];
+    LOCAL_BUF(command);
+    command_ensure_stream(&command, "a", 1, NULL, 1);
+    change(world, &command);
+    struct catalog_stream *stream =
+        catalog_stream_of(world->catalog, span_of(NAME_NAMESPACE), span_of("a"));
+    spec_set(&stream->spec, SPEC_STREAM_RETENTION, retention);
+    for (unsigned i = 0; i < groups; i++) {
+        command_ensure_group(&command, "a", STR_FORMAT(16, "g%u", i), 1, 5);
+        change(world, &command);
+    }
+    follower->credit = 100;
+    watch_add(world->watch, link_of(follower), 0);
+    watch_flush(world->watch);
+    follower->events = 0;
+    for (unsigned i = 0; i < groups; i++) {
+        command_delete_group(&command, "a", STR_FORMAT(16, "g%u", i));
+        change(world, &command);
+    }
+    command_ensure_group(&command, "a", "g0", 1, 5);
+    change(world, &command);
+    watch_flush(world->watch);
+    check_same(world, follower);
+    unsigned events = follower->events;
+    world_destroy(world);
+    return events;
+}
+
+TEST(deletions_of_groups_share_an_event_unless_retention_depends_on_groups)
+{
+    ck_assert_uint_eq(events_for_deletions(20, RAILGUN__STREAM_SPEC__RETENTION__LIMITS), 2);
+    ck_assert_uint_eq(events_for_deletions(20, RAILGUN__STREAM_SPEC__RETENTION__INTEREST), 21);
 }
 
 /* A node that gets a replica of the stream may not have kept them. */
