@@ -11,6 +11,7 @@
 #include "frontd/base/line.h"
 
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/wire/bus.pb-c.h"
@@ -29,6 +30,7 @@ enum {
     /* No repeat begins this close to the deadline: it could turn a refusal into TIMEOUT. */
     LAST_MS = 250,
     REVISIONS_MAX = 16,
+    ANY_GROUP = 2,          /* no group has this hash, because their hashes are odd */
     WAITING_OVERHEAD = 512, /* memory of a request besides its message */
 };
 
@@ -45,6 +47,8 @@ struct lines {
     uint64_t origin; /* of all stamps, and the producer of publishes that have none */
     uint64_t last_number;
     uint64_t last_place;
+    /* By object_key: how many open changes of the catalogue are about the object. */
+    struct hash64 *object_counts;
     struct list busy; /* struct line */
     struct wheel_timer timer;
     uint64_t waiting_count; /* requests that no upstream has */
@@ -199,11 +203,51 @@ static bool is_blocked(const struct request *request)
     return blocker != NULL && blocker->repeat.place < request->repeat.place;
 }
 
-/* Let the request wait for its client's earlier changes of the same object. */
+static bool has_object(const struct request *request)
+{
+    return request->repeat.object.name != 0 && request->client != 0;
+}
+
+/* The key for a group in the request's stream, as its client changes it. `group` is as in struct
+ * repeat_object, or ANY_GROUP. */
+static uint64_t object_key(const struct request *request, uint64_t group)
+{
+    const uint64_t parts[] = {request->client, request->repeat.object.name, group};
+    return hash_bytes(span_make(parts, sizeof(parts)), 0);
+}
+
+static uintptr_t object_count(const struct request *request, uint64_t group)
+{
+    return (uintptr_t) hash64_get(lines_of(request)->object_counts, object_key(request, group));
+}
+
+/* Add 1 or -1 to the counts of the request's object. */
+static void count_object(const struct request *request, int change)
+{
+    struct hash64 *counts = lines_of(request)->object_counts;
+    const uint64_t groups[] = {request->repeat.object.group, ANY_GROUP};
+    for (size_t i = 0; has_object(request) && i < 2; i++) {
+        uint64_t key = object_key(request, groups[i]);
+        intptr_t count = (intptr_t) hash64_remove(counts, key) + change;
+        INVARIANT(count >= 0);
+        if (count != 0) {
+            (void) hash64_put(counts, key, (void *) count); /* the key was just removed */
+        }
+    }
+}
+
+/* Let the request wait for its client's earlier changes of the same object. The counts do not have
+ * the request yet. They save a search of the line for each change of a long series. */
 static void follow_same_object(const struct request *request)
 {
     struct repeat_object object = request->repeat.object;
-    if (object.name == 0 || request->client == 0) {
+    if (!has_object(request)) {
+        return;
+    }
+    uintptr_t earlier = object.group == 0
+                            ? object_count(request, ANY_GROUP)
+                            : object_count(request, 0) + object_count(request, object.group);
+    if (earlier == 0) {
         return;
     }
     LIST_EACH (struct request, each, &request->repeat.line->requests, repeat.of_line) {
@@ -397,6 +441,7 @@ void line_ask(struct line *self, struct request *request, const struct bus_outgo
     request->deadline_ms += wait_ms;
     note_revision_at_arrival(request);
     follow_same_object(request);
+    count_object(request, 1);
     note_blocker(request);
     if (may_send(request)) {
         send_attempt(request);
@@ -415,6 +460,7 @@ static void leave_line(struct request *request, bool has_succeeded)
         overtake(request);
     }
     end_waiting(request);
+    count_object(request, -1);
     list_remove(&request->repeat.of_line);
     list_remove(&request->repeat.of_numbered);
     request->done = request->repeat.then;
@@ -695,6 +741,7 @@ struct lines *lines_new(struct frontd *frontd, struct lines_events events)
         .frontd = frontd,
         .events = events,
         .origin = entropy_u64() | 1, /* 0 means none */
+        .object_counts = owner_hash64(frontd->owner, NULL),
         .repeats =
             metrics_counter(daemon_metrics(frontd->context), "railgun_requests_repeated_total",
                             "Requests that frontd sent again to logd or raftd."),

@@ -1,11 +1,13 @@
-/* effect: see the header. Owns one struct effect for each change that waits for the logds. Must
- * never count a node as confirmed that has not said so itself. */
+/* effect: see the header. Owns a struct effect for the changes that wait for the same answers of
+ * the logds. Must never count a node as confirmed that has not said so itself. */
 #include "frontd/rgp/effect.h"
 
 #include <assert.h>
 
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/bus/bundle.h"
 #include "common/bus/knock.h"
 #include "common/bus/nodes.h"
@@ -33,11 +35,13 @@ enum {
     EFFECT_LEADER_MS = FRESHNESS_GRACE_MS + 200,
 };
 
-static_assert(ENSURE_OK__UNCONFIRMED == DELETE_OK__UNCONFIRMED, "finish sends all of them");
-static_assert(ENSURE_OK__UNCONFIRMED == UNDELETE_OK__UNCONFIRMED, "finish sends all of them");
-static_assert(ENSURE_OK__UNCONFIRMED == LOCK_OK__UNCONFIRMED, "finish sends all of them");
-static_assert(ENSURE_OK__UNCONFIRMED == ACCESS_OK__UNCONFIRMED, "finish sends all of them");
-static_assert(ENSURE_OK__UNCONFIRMED == ENSURE_ALL_OK__UNCONFIRMED, "finish sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == DELETE_OK__UNCONFIRMED, "accept_change sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == UNDELETE_OK__UNCONFIRMED,
+              "accept_change sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == LOCK_OK__UNCONFIRMED, "accept_change sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == ACCESS_OK__UNCONFIRMED, "accept_change sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == ENSURE_ALL_OK__UNCONFIRMED,
+              "accept_change sends all of them");
 
 enum state {
     UNREACHED, /* its logd has not answered, and may act on the old catalogue */
@@ -56,7 +60,10 @@ struct node {
 
 struct effect {
     struct request *request; /* the client's: `keep` has the guarded streams, `meta` the answer */
-    struct node *nodes;      /* the first one is this node */
+    struct list followers;   /* later requests of the same session, linked by of_queue */
+    uint64_t revision;       /* the nodes are asked for it; no request has a higher one */
+    uint64_t began_ms;
+    struct node *nodes; /* the first one is this node */
     size_t count;
     unsigned open;
     uint64_t raftd_link_id; /* of the session with raftd when this effect began */
@@ -106,9 +113,9 @@ static bool may_have_old_leader(const struct effect *self, struct span message)
     return self->count > 1 && has_unreached && 2 * confirmed <= replicas.count;
 }
 
-static bool may_take_publishes(const struct effect *self)
+static bool may_take_publishes(const struct effect *self, const struct request *request)
 {
-    struct view_list guarded = catalog_changes_view(buf_span(&self->request->keep)).streams;
+    struct view_list guarded = catalog_changes_view(buf_span(&request->keep)).streams;
     for (struct span stream; view_next_bytes(&guarded, &stream);) {
         if (may_have_old_leader(self, stream)) {
             return true;
@@ -134,7 +141,8 @@ static bool may_grant_old_rights(const struct effect *self)
     return self->is_revocation && has_unreached;
 }
 
-static void refuse(const struct effect *self, const char *danger, const char *remedy)
+static void refuse(const struct effect *self, struct request *request, const char *danger,
+                   const char *remedy)
 {
     LOCAL_BUF(detail);
     buf_printf(&detail, "the change is stored, but %s, because there is no answer from", danger);
@@ -144,7 +152,7 @@ static void refuse(const struct effect *self, const char *danger, const char *re
         }
     }
     buf_append_text(&detail, remedy);
-    session_fail_request(self->request, ERR_TIMEOUT, buf_text(&detail));
+    session_fail_request(request, ERR_TIMEOUT, buf_text(&detail));
 }
 
 /* A recovery may set the catalogue back, but it restarts raftd. Returns 0 without a session. */
@@ -154,22 +162,21 @@ static uint64_t raftd_link_id(const struct frontd *frontd)
     return link != NULL ? bus_link_id(link) : 0;
 }
 
-static void note_confirmed(const struct effect *self)
+static void note_confirmed(const struct effect *self, const struct request *request)
 {
-    struct frontd *frontd = self->request->frontd;
+    struct frontd *frontd = request->frontd;
     size_t confirmed = 0;
     while (confirmed < self->count && self->nodes[confirmed].state == CONFIRMED) {
         confirmed++;
     }
-    if (confirmed == self->count && catalog_revision(frontd->catalog) >= self->request->number) {
-        frontd->confirmed_revision = self->request->number;
+    if (confirmed == self->count && catalog_revision(frontd->catalog) >= request->number) {
+        frontd->confirmed_revision = request->number;
         frontd->confirmed_link_id = self->raftd_link_id;
     }
 }
 
-static void accept_change(const struct effect *self)
+static void accept_change(const struct effect *self, const struct request *request)
 {
-    const struct request *request = self->request;
     LOCAL_BUF(answer);
     buf_append(&answer, buf_span(&request->meta));
     for (size_t i = 0; i < self->count; i++) {
@@ -184,21 +191,25 @@ static void accept_change(const struct effect *self)
     session_answer(request, request->answer, buf_span(&answer));
 }
 
-/* Answer the client, and free the effect. The caller ends the request. */
-static void finish(struct effect *self)
+static void answer_client(const struct effect *self, struct request *request)
 {
-    struct request *request = self->request;
-    if (request->session != NULL && may_take_publishes(self)) {
-        refuse(self, "the stream may still accept publishes as before", "");
+    request->ud = NULL;
+    if (request->session != NULL && may_take_publishes(self, request)) {
+        refuse(self, request, "the stream may still accept publishes as before", "");
     } else if (request->session != NULL && may_grant_old_rights(self)) {
-        refuse(self, "the old rights may still hold",
+        refuse(self, request, "the old rights may still hold",
                ". If such a node runs, reconnect it or stop it");
     } else if (request->session != NULL) {
-        note_confirmed(self);
-        accept_change(self);
+        note_confirmed(self, request);
+        accept_change(self, request);
     }
-    wheel_cancel(loop_wheel(request->frontd->loop), &self->timer);
-    wheel_cancel(loop_wheel(request->frontd->loop), &self->audit_timer);
+}
+
+static void effect_free(struct effect *self, const struct frontd *frontd)
+{
+    INVARIANT(list_is_empty(&self->followers));
+    wheel_cancel(loop_wheel(frontd->loop), &self->timer);
+    wheel_cancel(loop_wheel(frontd->loop), &self->audit_timer);
     for (size_t i = 0; i < self->count; i++) {
         knock_destroy(&self->nodes[i].knock);
     }
@@ -234,7 +245,7 @@ static void ask(struct effect *self)
 {
     struct frontd *frontd = self->request->frontd;
     LOCAL_BUF(meta);
-    freshness_put_question(frontd->freshness, self->request->number, &meta);
+    freshness_put_question(frontd->freshness, self->revision, &meta);
     for (size_t i = 0; self->is_relaying && i < self->count; i++) {
         if (self->nodes[i].state == UNREACHED) {
             pb_append_varint(&meta, LOG_SEEN__NODES, self->nodes[i].number);
@@ -291,7 +302,7 @@ static bool waits_for_knocks(struct effect *self)
     return is_open && loop_now_ms(frontd->loop) < self->knock_until_ms;
 }
 
-/* No question is open: take the next step. Returns false if there is none, and frees the effect. */
+/* No question is open: take the next step. Returns false if there is none. */
 static bool step(struct effect *self)
 {
     if (self->is_connecting && waits_for_sessions(self)) {
@@ -317,16 +328,22 @@ static bool step(struct effect *self)
         loop_timer_start(self->request->frontd->loop, &self->timer, EFFECT_LOOK_MS);
         return true;
     }
-    finish(self);
     return false;
 }
 
 static void go_on(struct effect *self)
 {
-    struct request *request = self->request;
-    if (!step(self)) {
-        frontd_request_end(request->frontd, request);
+    struct frontd *frontd = self->request->frontd;
+    if (step(self)) {
+        return;
     }
+    answer_client(self, self->request);
+    frontd_request_end(frontd, self->request);
+    LIST_POP_EACH (struct request, follower, &self->followers, of_queue) {
+        answer_client(self, follower);
+        frontd_request_end(frontd, follower);
+    }
+    effect_free(self, frontd);
 }
 
 static void on_confirmed(struct request *question, enum bus_outcome outcome,
@@ -356,7 +373,7 @@ static bool ask_leader(struct effect *self)
     if (!reach_is_partial(to_logd_reach(frontd->logd)) || upstream_link(raftd) == NULL) {
         return false;
     }
-    freshness_put_question(frontd->freshness, self->request->number, &meta);
+    freshness_put_question(frontd->freshness, self->revision, &meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CONFIRM,
                                .meta = buf_span(&meta)};
     struct request *question = frontd_request_new(frontd, on_confirmed);
@@ -378,6 +395,23 @@ static void on_audit_timer(struct wheel_timer *timer, void *ud)
     audit_outcome(frontd->audit, &stored);
 }
 
+/* Returns the effect of the session's previous request, if that effect has just begun to ask for a
+ * revision that includes this request's change. Otherwise NULL. A request that waits in an effect
+ * has that effect as its `ud`. */
+static struct effect *find_shared(const struct request *request, uint64_t link_id)
+{
+    struct list *link = request->of_session.previous;
+    if (link == &request->session->requests) {
+        return NULL;
+    }
+    const struct request *previous = LIST_ENTRY(link, struct request, of_session);
+    struct effect *effect = previous->resume == request->resume ? previous->ud : NULL;
+    bool fits = effect != NULL && request->number <= effect->revision &&
+                effect->raftd_link_id == link_id &&
+                effect->began_ms == loop_now_ms(request->frontd->loop);
+    return fits ? effect : NULL;
+}
+
 /* This frontd has the change, or has waited too long for it. */
 static void begin(struct request *request, bool is_revocation)
 {
@@ -391,8 +425,17 @@ static void begin(struct request *request, bool is_revocation)
         session_answer(request, request->answer, buf_span(&request->meta));
         return;
     }
-    struct effect *self = MEM_NEW(struct effect);
+    struct effect *self = request->ud = find_shared(request, link_id);
+    if (self != NULL) {
+        list_push_back(&self->followers, &request->of_queue);
+        request_hold(request);
+        return;
+    }
+    self = request->ud = MEM_NEW(struct effect);
     self->request = request;
+    list_init(&self->followers);
+    self->revision = max_u64(request->number, catalog_revision(frontd->catalog));
+    self->began_ms = loop_now_ms(frontd->loop);
     self->raftd_link_id = link_id;
     self->is_revocation = is_revocation;
     self->is_connecting = true;
@@ -415,7 +458,10 @@ static void begin(struct request *request, bool is_revocation)
     }
     if (ask_leader(self) || step(self)) {
         request_hold(request);
+        return;
     }
+    answer_client(self, request);
+    effect_free(self, frontd);
 }
 
 static void begin_change(struct request *request)
@@ -437,6 +483,7 @@ static void await_change(struct request *request, enum bus_outcome outcome,
     }
     buf_set(&request->meta, reply->meta);
     request->resume = then;
+    request->ud = NULL;
     to_raftd_when(request->frontd->raftd, request,
                   answer_find_number(request->answer, reply->meta, "revision"));
 }

@@ -629,11 +629,13 @@ static void fake_down(void *ud, struct bus_link *link)
 static bool fake_leaves_to_test(struct fake *fake, const struct bus_message *message)
 {
     bool is_publish = message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
-    if (!fake->is_manual || (!is_publish && message->type != RAILGUN__BUS_TYPE__BUS_LOG_PURGE &&
-                             message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL &&
-                             message->type != RAILGUN__BUS_TYPE__BUS_LOG_ACK &&
-                             message->type != RAILGUN__BUS_TYPE__BUS_LOG_TXN &&
-                             message->type != RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE)) {
+    bool is_held = fake->front->hold_seen && message->type == RAILGUN__BUS_TYPE__BUS_LOG_SEEN;
+    if (!fake->is_manual ||
+        (!is_publish && !is_held && message->type != RAILGUN__BUS_TYPE__BUS_LOG_PURGE &&
+         message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL &&
+         message->type != RAILGUN__BUS_TYPE__BUS_LOG_ACK &&
+         message->type != RAILGUN__BUS_TYPE__BUS_LOG_TXN &&
+         message->type != RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE)) {
         return false;
     }
     ck_assert_uint_lt(fake->asked_count, sizeof(fake->asked) / sizeof(fake->asked[0]));

@@ -99,6 +99,7 @@ struct front {
     bool hold_credit;      /* logd returns no credit */
     bool hold_publishes;   /* leave publishes without an answer */
     bool hold_purges;      /* leave purges without an answer */
+    bool hold_seen;        /* with is_manual: leave BUS_LOG_SEEN to the test, too */
     int publish_error;     /* answer publishes with this error */
     uint64_t member_token; /* with it, consumers can return to their members */
     uint64_t next_offset;

@@ -1,5 +1,5 @@
 /* frontd repeats its requests to logd and raftd after temporary faults, and keeps their order. The
- * test gives the answers of both daemons. @rooms frontd/base */
+ * test gives the answers of both daemons. @rooms frontd/base frontd/rgp */
 #include <sys/socket.h>
 
 #include "common/base/err.h"
@@ -313,6 +313,67 @@ TEST_WITH(client, a_change_of_the_catalogue_waits_for_an_earlier_one_of_the_same
     expect(client, BODY(DELETE_OK), 1);
     answer(raftd, 2, BUS(CATALOG_DELETE), 0);
     expect(client, BODY(DELETE_OK), 2);
+}
+
+static void delete_orders(struct client *client, uint64_t corr)
+{
+    delete_stream(client, corr, "orders");
+}
+
+TEST_WITH(client, a_change_of_a_group_or_its_stream_waits_for_an_earlier_one_of_either)
+{
+    void (*const pairs[][2])(struct client *, uint64_t) = {
+        {delete_group, delete_group}, {delete_group, delete_orders}, {delete_orders, delete_group}};
+    struct fake *raftd = &client->front->raftd;
+    begin(client, CLUSTER_LEVEL_SEVEN);
+    for (unsigned i = 0; i < 3; i++) {
+        pairs[i][0](client, 1);
+        pairs[i][1](client, 2);
+        ping(client);
+        answer(raftd, 3 * i, BUS(CATALOG_DELETE), ERR_TIMEOUT);
+        ck_assert(asked(raftd, 3 * i + 1, BUS(CATALOG_DELETE)).stamp.again);
+        answer(raftd, 3 * i + 1, BUS(CATALOG_DELETE), 0);
+        expect(client, BODY(DELETE_OK), 1);
+        answer(raftd, 3 * i + 2, BUS(CATALOG_DELETE), 0);
+        expect(client, BODY(DELETE_OK), 2);
+    }
+}
+
+/* Answer a deletion with the revision that the catalogue gets next. */
+static void answer_deletion(struct fake *raftd, unsigned index)
+{
+    LOCAL_BUF(meta);
+    bus_answer(raftd->bus, asked(raftd, index, BUS(CATALOG_DELETE)).ticket, BUS(CATALOG_DELETE),
+               VIEW_WRITE(&meta, delete_ok, .revision = raftd->front->revision + 1));
+}
+
+static void expect_deleted(struct client *client, uint64_t corr, size_t unconfirmed)
+{
+    Railgun__Frame *frame = client_expect(client, BODY(DELETE_OK), corr);
+    ck_assert_uint_eq(frame->delete_ok->n_unconfirmed, unconfirmed);
+    SCAN_FREE(&frame);
+}
+
+TEST_WITH(client, changes_share_a_confirmation_only_if_its_revision_has_them)
+{
+    struct front *front = client->front;
+    begin(client, CLUSTER_LEVEL_SEVEN);
+    front->hold_seen = true;
+    delete_stream(client, 1, "first");
+    delete_stream(client, 2, "second");
+    delete_stream(client, 3, "third");
+    (void) asked(&front->raftd, 2, BUS(CATALOG_DELETE));
+    answer_deletion(&front->raftd, 0);
+    answer_deletion(&front->raftd, 1);
+    front_add_stream(front, "one");
+    answer_deletion(&front->raftd, 2);
+    front_add_stream(front, "two");
+    answer(&front->logd, 1, BUS(LOG_SEEN), 0);
+    expect_deleted(client, 3, 0);
+    answer(&front->logd, 0, BUS(LOG_SEEN), ERR_BAD_REQUEST);
+    expect_deleted(client, 1, 1);
+    expect_deleted(client, 2, 1);
+    ck_assert_uint_eq(front->logd.asked_count, 2);
 }
 
 TEST_WITH(client, a_change_of_the_catalogue_is_repeated_after_a_later_one_of_another_object)
