@@ -292,5 +292,24 @@ def test_offsets_are_reset_only_when_the_leave_of_the_last_member_is_stored(node
     assert member.client.position("reset", "reset")[0] == 2
 
 
+@on_own_node
+def test_groups_that_one_request_deletes_share_the_writes_of_the_catalogue(node: Node) -> None:
+    def raftd_writes() -> int:
+        with open(f"/proc/{node.pid('raftd')}/io", encoding="ascii") as file:
+            return int(dict(line.split(": ") for line in file)["syscw"])
+
+    names = [f"many{number}" for number in range(300)]
+    create(node, many=1)
+    client = Client(node)
+    assert not any(client.commit(name, "many", 0).error() for name in names)
+    commands, writes = node.metric("catalog_commands_total", "raftd-0"), raftd_writes()
+    results = client.send(admin.DeleteGroupsRequest[0](["absent", *names])).receive().results
+    assert results == [("absent", 69), *((name, 0) for name in names)]
+    assert raftd_writes() - writes < len(names)
+    assert node.metric("catalog_commands_total", "raftd-0") - commands == 2 * len(names)
+    crash(node)
+    assert not listed(node).keys() & set(names)
+
+
 if __name__ == "__main__":
     main(globals(), "--kafka-port", "0")

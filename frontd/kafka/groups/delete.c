@@ -73,19 +73,42 @@ static void deletion_stored(struct kafka_call *call, int error)
     kafka_then(call, deletions_store);
 }
 
-/* The offsets are gone. Now mark the rosters, one after the other. */
+static bool has_roster(const struct kafka_call *call, const struct deletion *deletion)
+{
+    return deletion->error == 0 && deletion->group->past.is_known &&
+           empty_find(call->frontd, call->session->namespace_, deletion->group->name).is_known;
+}
+
+/* Mark each roster that the catalogue does not show as deleted yet, and wait for the outcome. */
 static void deletions_store(struct kafka_call *call)
 {
     struct deletions *all = call->state;
     for (; all->stored < all->count && !call->in.is_bad; all->stored++) {
         const struct deletion *deletion = &all->items[all->stored];
-        if (deletion->error == 0 && deletion->group->past.is_known) {
+        if (has_roster(call, deletion)) {
             handover_set_exists(groups_handover(call), deletion->name, false);
             handover_await(groups_handover(call), deletion->name, call, deletion_stored);
             return;
         }
     }
     deletions_reply(call);
+}
+
+/* The offsets are gone. Write all rosters at once, so that they share the catalogue's syncs. The
+ * first one is written last: when deletions_store has waited for it, the others are stored too. */
+static void deletions_mark(struct kafka_call *call)
+{
+    const struct deletions *all = call->state;
+    bool is_first = true;
+    for (int64_t i = 0; i < all->count && !call->in.is_bad; i++) {
+        if (has_roster(call, &all->items[i])) {
+            if (!is_first) {
+                handover_set_exists(groups_handover(call), all->items[i].name, false);
+            }
+            is_first = false;
+        }
+    }
+    deletions_store(call);
 }
 
 static void deletions_apply(struct kafka_call *call)
@@ -97,7 +120,7 @@ static void deletions_apply(struct kafka_call *call)
         }
     }
     deletions_ask(call, BODY(DELETE), deletion_answer);
-    kafka_then(call, deletions_store);
+    kafka_then(call, deletions_mark);
 }
 
 static bool is_in_others_stream(const struct kafka_call *call, struct span native)
