@@ -135,6 +135,8 @@ ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]]
                   subjects.many_consumers),
     "kafka-commits": ("partitions of a Kafka group", wide_gateways.PARTITIONS,
                       wide_gateways.short_lived_groups),
+    "kafka-deletions": ("Kafka groups in one DeleteGroups", wide_gateways.DELETED_GROUPS,
+                        wide_gateways.groups_deleted_together),
     "keys": ("keys in a stream, after a restart", (600_000, 6_000_000), many_keys),
     "dead-letters": ("scattered dead letters", dead_letters.SIZES, dead_letters.measure),
 }

@@ -13,6 +13,7 @@ from settings import Settings
 
 GROUPS, MESSAGES = 20, 20
 PARTITIONS = 100, 1_000
+DELETED_GROUPS = 200, 2_000
 
 
 def listed_groups(node: Node, ranges: list[range]) -> Steps:
@@ -29,6 +30,26 @@ def listed_groups(node: Node, ranges: list[range]) -> Steps:
         yield step
 
 
+def delete_groups(link: plain.Kafka, groups: list[str]) -> None:
+    answer = link.call(admin.DeleteGroupsRequest[0](groups))
+    if any(error for _, error in answer.results):
+        sys.exit(f"the server refuses: {answer}")
+
+
+def groups_deleted_together(settings: Settings, count: int) -> dict[str, float]:
+    """A row for ageing.py. Each group has one position, and one request deletes all groups."""
+    groups = [f"g{number}" for number in range(count)]
+    with (Gateway(settings, settings.programs, "kafka") as node,
+          contextlib.closing(plain.Kafka(int(node.address().split(":")[-1]))) as link):
+        link.call(admin.CreateTopicsRequest[2]([("one", 1, 1, [], [])], 30_000, False))
+        for group in groups:
+            stored(link.call(commit.OffsetCommitRequest[2](
+                group, -1, "", -1, [("one", [(0, 0, "")])])))
+        before = node.cpu_seconds()
+        delete_groups(link, groups)
+        return {"processor µs a group": (node.cpu_seconds() - before) / count * 1e6}
+
+
 def short_lived_groups(settings: Settings, partitions: int) -> dict[str, float]:
     """A row for ageing.py. Each group has a position in all partitions."""
     def cost(step: Callable[[str], None]) -> float:
@@ -42,8 +63,7 @@ def short_lived_groups(settings: Settings, partitions: int) -> dict[str, float]:
             group, -1, "", -1, [("wide", [(each, 0, "") for each in range(partitions)])])))
 
     def delete(group: str) -> None:
-        if (answer := link.call(admin.DeleteGroupsRequest[0]([group]))).results[0][1]:
-            sys.exit(f"the server refuses: {answer}")
+        delete_groups(link, [group])
 
     with (Gateway(settings, settings.programs, "kafka") as node,
           contextlib.closing(plain.Kafka(int(node.address().split(":")[-1]))) as link):
