@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 
 import dead_letters
+import last_per_key
 import made_up_chunks
 import plain_clients as plain
 import report
@@ -138,6 +139,7 @@ ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]]
     "kafka-deletions": ("Kafka groups in one DeleteGroups", wide_gateways.DELETED_GROUPS,
                         wide_gateways.groups_deleted_together),
     "keys": ("keys in a stream, after a restart", (600_000, 6_000_000), many_keys),
+    "last-per-key": ("records with different keys", last_per_key.SIZES, last_per_key.measure),
     "dead-letters": ("scattered dead letters", dead_letters.SIZES, dead_letters.measure),
 }
 

@@ -15,6 +15,7 @@ enum {
     FULL_RECORDS = 60000,
     FULL_TEXT_BYTES = 512 << 10,
     FULL_RECORD_BYTES = 16 << 20, /* after a crash, a search may have to read them */
+    PREFETCH_KEYS = 8,
 };
 
 struct draft_key {
@@ -115,15 +116,45 @@ uint64_t draft_newest(const struct draft *self, struct span key, const struct ke
 struct sorted {
     uint64_t start; /* eight bytes of the key, after those that all keys share */
     uint32_t key;
+    uint32_t newest; /* the key's */
 };
 
 static int compare_sorted(const void *a, const void *b, void *ud)
 {
     const struct sorted *one = a;
     const struct sorted *other = b;
-    return one->start != other->start
-               ? (one->start > other->start) - (one->start < other->start)
-               : span_compare(draft_key(ud, one->key), draft_key(ud, other->key));
+    return span_compare(draft_key(ud, one->key), draft_key(ud, other->key));
+}
+
+/* Sort by `start` alone: a radix sort, from the lowest byte up. Takes the array, and returns the
+ * sorted array. */
+static struct sorted *sort_starts(struct sorted *items, size_t count)
+{
+    struct sorted *spare = MEM_NEW_ARRAY(count + 1, struct sorted);
+    uint64_t differing = 0;
+    for (size_t i = 0; i < count; i++) {
+        differing |= items[i].start ^ items[0].start;
+    }
+    for (unsigned shift = 0; shift < 64; shift += 8) {
+        if ((uint8_t) (differing >> shift) == 0) {
+            continue;
+        }
+        uint32_t places[UINT8_MAX + 2] = {0};
+        for (size_t i = 0; i < count; i++) {
+            places[(uint8_t) (items[i].start >> shift) + 1]++;
+        }
+        for (size_t byte = 1; byte <= UINT8_MAX; byte++) {
+            places[byte] += places[byte - 1];
+        }
+        for (size_t i = 0; i < count; i++) {
+            spare[places[(uint8_t) (items[i].start >> shift)]++] = items[i];
+        }
+        struct sorted *done = spare;
+        spare = items;
+        items = done;
+    }
+    mem_free(spare);
+    return items;
 }
 
 static struct sorted *sort_keys(struct draft *self)
@@ -139,9 +170,17 @@ static struct sorted *sort_keys(struct draft *self)
         struct span own = span_after(draft_key(self, i), shared.size);
         uint8_t start[8] = {0};
         span_copy(start, span_make(own.data, min_u64(own.size, sizeof(start))));
-        sorted[i] = (struct sorted){bytes_get_big_u64(start), i};
+        sorted[i] = (struct sorted){bytes_get_big_u64(start), i, self->keys[i].newest};
     }
-    qsort_r(sorted, self->key_count, sizeof(*sorted), compare_sorted, self);
+    sorted = sort_starts(sorted, self->key_count);
+    for (size_t first = 0, end = 1; first < self->key_count; first = end++) {
+        while (end < self->key_count && sorted[end].start == sorted[first].start) {
+            end++;
+        }
+        if (end - first > 1) {
+            qsort_r(sorted + first, end - first, sizeof(*sorted), compare_sorted, self);
+        }
+    }
     return sorted;
 }
 
@@ -154,8 +193,11 @@ struct summary draft_finish(struct draft *self, const struct kept *kept)
     uint32_t *stack = MEM_NEW_ARRAY(self->count + 1, uint32_t);
     for (size_t i = 0; i < self->key_count; i++) {
         size_t count = 0;
-        for (uint32_t at = self->keys[sorted[i].key].newest; at != 0;
-             at = self->records[at - 1].older) {
+        if (i + PREFETCH_KEYS < self->key_count) { /* sorted keys are scattered in memory */
+            __builtin_prefetch(&self->keys[sorted[i + PREFETCH_KEYS].key]);
+            __builtin_prefetch(&self->records[sorted[i + PREFETCH_KEYS].newest - 1]);
+        }
+        for (uint32_t at = sorted[i].newest; at != 0; at = self->records[at - 1].older) {
             stack[count] = self->records[at - 1].after;
             count += kept_has(kept, self->first + stack[count]);
         }

@@ -125,6 +125,19 @@ static int fill_end(struct summaries *self, struct range *gap)
     return error;
 }
 
+bool key_search_may_work(const struct stream *stream)
+{
+    return stream->summaries->work < TURN_WORK;
+}
+
+int key_search_pause(struct stream *stream, uint64_t work)
+{
+    stream->summaries->work += work;
+    stream->has_fresh = true;
+    logd_mark_dirty(stream->logd, stream);
+    return ERR_OVERLOADED;
+}
+
 static int seek(struct summaries *self, struct span key, uint64_t from, uint64_t *ret_offset,
                 struct range *gap)
 {
@@ -142,10 +155,8 @@ static int seek(struct summaries *self, struct span key, uint64_t from, uint64_t
             *ret_offset = offset;
             return 0;
         }
-        if (step.paused_at != 0 || self->work >= TURN_WORK) {
-            self->stream->has_fresh = true;
-            logd_mark_dirty(self->stream->logd, self->stream);
-            return ERR_OVERLOADED;
+        if (step.paused_at != 0 || !key_search_may_work(self->stream)) {
+            return key_search_pause(self->stream, 0);
         }
         int error = fill_end(self, gap);
         if (error == ERR_CORRUPT && key.size == 0) {

@@ -22,6 +22,10 @@ int key_search_prepare(struct stream *stream, uint64_t from);
 /* After that: the newest kept record of a folded key (summary.h) from `from` on, and below `end`;
  * 0: there is none. */
 uint64_t key_search_between(struct stream *stream, struct span key, uint64_t from, uint64_t end);
+/* Has the stream's share of this turn room for more work on keys? */
+bool key_search_may_work(const struct stream *stream);
+/* Count this work, and wake the stream's readers in the next turn. Returns ERR_OVERLOADED. */
+int key_search_pause(struct stream *stream, uint64_t work);
 /* Go on reading gaps. Call it before the stream's readers are woken. */
 void key_search_turn(struct stream *stream);
 

@@ -31,6 +31,13 @@ struct summaries {
     bool has_removed; /* since that check began */
     bool erases_all;  /* that check rewrites a summary even for one removed record */
 
+    /* These belong to selection.c: */
+    uint64_t survey_number; /* names the stream's surveys; 0: none yet */
+    /* The cost of surveys, in lookups, less the lookups that were made or saved since. No survey
+     * begins until it is 0, so surveys that are dropped too early at most double the work. */
+    uint64_t survey_debt;
+    uint64_t lookups_max; /* in one step; 0: the default */
+
     /* These belong to key_search.c: */
     bool is_asked;     /* for a last record. Then all new records are summarised */
     struct buf sought; /* the key for which gaps are being read; empty: all */

@@ -1,6 +1,12 @@
 /* selection: see the header. A selection of last records is corrected by the keys that were
  * appended since, so that a repeated question costs what has changed. Must never leave out a kept
- * record that matches. */
+ * record that matches.
+ *
+ * A record is the last of its key if no later summary has the key. Asking each later summary gives
+ * the first results at once, but is quadratic for a whole stream. So if that turns out costly, the
+ * next queries merge the later summaries (merge.h), in steps. The result is a *survey*: a cached
+ * selection that spans many summaries. A survey only saves lookups, and may be dropped at any
+ * time. */
 #include "logd/keys/selection.h"
 
 #include <stdlib.h>
@@ -8,14 +14,20 @@
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "logd/keys/key_search.h"
+#include "logd/keys/merge.h"
 #include "logd/keys/private.h"
 #include "logd/keys/selection_cache.h"
 #include "logd/stream/body.h"
 
 enum {
-    FEW_RECORDS = 1024,    /* so many in memory are simply scanned */
-    DRAFT_WINDOW = 8192,   /* records of a draft that are looked at in one step */
-    LOOKUPS_MAX = 1 << 20, /* of keys in later summaries, in one step */
+    FEW_RECORDS = 1024,      /* so many in memory are simply scanned */
+    DRAFT_WINDOW = 8192,     /* records of a draft that are looked at in one step */
+    LOOKUPS_MAX = 1 << 18,   /* of keys in later summaries, in one step */
+    CORRECTED_MAX = 1 << 20, /* new records by which a selection is corrected */
+    SURVEY_LOOKUPS = 3,      /* a survey costs as much as so many lookups for each record */
+    SURVEY_STEPS = 64,       /* in a row; then the query gets some results without the survey */
+    SURVEY_OFFSETS_MAX = 1 << 24, /* its bits fill a quarter of the cache */
+    SURVEY_SUMMARIES_MAX = 1024,  /* a step holds a page of each */
     NEAR_BYTES = 64 << 10,
     READ_NEARS_MAX = 16,
     KEY_WORK = 32,
@@ -62,7 +74,8 @@ static uint64_t next_chosen(const struct selection *self, uint64_t from, uint64_
 
 bool selection_has(const struct selection *self, uint64_t offset)
 {
-    return next_chosen(self, offset, offset + 1) == offset;
+    uint64_t at = offset - self->first;
+    return at / 64 < self->words ? (self->bits[at / 64] >> at % 64 & 1) != 0 : self->is_all;
 }
 
 uint64_t selection_next(const struct selection *self, uint64_t from)
@@ -112,12 +125,12 @@ uint64_t selection_read_end(const struct selection *self, uint64_t from)
 {
     uint64_t end = self->is_all ? self->end : from + 1;
     while (end < self->end && end - from < READ_NEARS_MAX * self->near) {
-        uint64_t limit = min_u64(end + self->near, self->end);
-        uint64_t next = next_chosen(self, end, limit);
-        if (next == limit) {
+        struct selection_count near = {0};
+        count_bits(self, end, min_u64(end + self->near, self->end), &near);
+        if (near.records == 0) {
             break;
         }
-        end = next + 1;
+        end = near.last + 1;
     }
     return end;
 }
@@ -139,7 +152,9 @@ struct choice {
     struct cached_selection *cached;
     struct selection *made; /* in `cached` */
     struct kept kept;
-    uint64_t lookups; /* that it takes to learn that a key has no later record */
+    const struct cached_selection *survey; /* a finished one for the whole range; may be NULL */
+    uint64_t lookups;   /* that it takes to learn that a key has no later record */
+    uint64_t looked_up; /* keys, in later summaries */
     struct candidate *candidates;
     bool are_sorted; /* by their keys; several matchers may mix them */
     size_t count;
@@ -161,9 +176,8 @@ static bool may_match(struct choice *self, struct span key)
 }
 
 /* This record outdates a record of the selection's range. 0 is ignored. Returns `offset`. */
-static uint64_t note_newer(struct choice *self, uint64_t offset)
+static uint64_t note_newer(struct cached_selection *cached, uint64_t offset)
 {
-    struct cached_selection *cached = self->cached;
     if (offset != 0) {
         cached->newer_first =
             cached->newer_end != 0 ? min_u64(cached->newer_first, offset) : offset;
@@ -175,7 +189,29 @@ static uint64_t note_newer(struct choice *self, uint64_t offset)
 static bool has_later(struct choice *self, struct span key, uint64_t from)
 {
     self->query->work += self->lookups * KEY_WORK;
-    return note_newer(self, key_search_between(self->stream, key, from, self->kept.end)) != 0;
+    return note_newer(self->cached, key_search_between(self->stream, key, from, self->kept.end)) !=
+           0;
+}
+
+/* Has the key a later record in the next entries of this summary? */
+static bool goes_on_after(struct choice *self, struct span key, uint64_t offset)
+{
+    uint64_t newest = summary_newest(self->summary, key, &self->kept);
+    self->query->work += KEY_WORK;
+    return note_newer(self->cached, newest > offset ? newest : 0) != 0;
+}
+
+static bool is_outdated_in_survey(struct choice *self, uint64_t offset)
+{
+    const struct cached_selection *survey = self->survey;
+    if (survey == NULL || selection_has(&survey->selection, offset)) {
+        return false;
+    }
+    if (survey->newer_end > offset) { /* only the survey's range of newer records is known */
+        (void) note_newer(self->cached, max_u64(survey->newer_first, offset));
+        (void) note_newer(self->cached, survey->newer_end - 1);
+    }
+    return true;
 }
 
 static void choose_all_in_entry(struct choice *self, struct summary_walk *walk)
@@ -198,10 +234,11 @@ static void choose_last_in_entry(struct choice *self, struct summary_walk *walk)
     bool has_several = summary_has_several(walk);
     uint64_t last = summary_last_offset(walk, &self->kept);
     if (last == 0 || !may_match(self, walk->key) || selection_has(self->made, last) ||
-        (summary_may_go_on(walk) && has_later(self, walk->key, last + 1))) {
+        is_outdated_in_survey(self, last) ||
+        (summary_may_go_on(walk) && goes_on_after(self, walk->key, last))) {
         return;
     }
-    (void) note_newer(self, has_several ? last : 0);
+    (void) note_newer(self->cached, has_several ? last : 0);
     choose(self->made, last);
     self->are_sorted &=
         self->count == 0 ||
@@ -221,12 +258,13 @@ static void drop_outdated(struct choice *self, struct summary *later)
     self->query->work += self->count * KEY_WORK;
     if (later != NULL) {
         summary_finder_begin(&finder, later, self->count);
+        self->looked_up += self->count;
     }
     for (size_t i = 0; i < self->count; i++) {
         struct span key = key_of(self, &self->candidates[i]);
         uint64_t newer = later != NULL ? summary_finder_newest(&finder, key, &self->kept)
                                        : draft_newest(draft, key, &self->kept);
-        if (note_newer(self, newer) != 0) {
+        if (note_newer(self->cached, newer) != 0) {
             unchoose(self->made, self->candidates[i].offset);
         } else {
             self->candidates[left++] = self->candidates[i];
@@ -257,21 +295,28 @@ static void limit_candidates(struct choice *self, uint64_t count)
     made->end = end;
 }
 
+static uint64_t lookups_max(const struct summaries *of)
+{
+    return of->lookups_max != 0 ? of->lookups_max : LOOKUPS_MAX;
+}
+
 /* Ask each later summary for all candidates at once, so that its pages are read in order. */
 static void check_candidates(struct choice *self)
 {
     const struct summaries *of = self->stream->summaries;
-    if (self->count * self->lookups > LOOKUPS_MAX) {
-        limit_candidates(self, LOOKUPS_MAX / self->lookups + 1);
+    if (self->count * self->lookups > lookups_max(of)) {
+        limit_candidates(self, lookups_max(of) / self->lookups + 1);
     }
     if (!self->are_sorted) {
         qsort_r(self->candidates, self->count, sizeof(*self->candidates), compare_candidates, self);
     }
+    uint64_t surveyed_end = self->survey != NULL ? self->survey->as_of : 0;
     drop_outdated(self, NULL);
     for (size_t i = of->count - 1; self->count != 0 && &of->items[i]->summary != self->summary;
          i--) {
-        if (of->items[i]->summary.first < self->kept.end) {
-            drop_outdated(self, &of->items[i]->summary);
+        struct summary *later = &of->items[i]->summary;
+        if (later->first < self->kept.end && later->end > surveyed_end) {
+            drop_outdated(self, later);
         }
     }
     MEM_FREE(self->candidates);
@@ -395,7 +440,7 @@ static void outdate(struct choice *self, uint64_t older, uint64_t newer)
 {
     if (older != 0 && selection_has(self->made, older)) {
         unchoose(self->made, older);
-        (void) note_newer(self, newer);
+        (void) note_newer(self->cached, newer);
     }
 }
 
@@ -445,9 +490,8 @@ static void outdate_by_summary(struct choice *self, struct summary *later)
 
 /* May a removal have made an outdated record the last of its key again? Removals before the first
  * kept record do not matter: no older record is left. */
-static bool has_lost_newer(const struct choice *self)
+static bool has_lost_newer(const struct choice *self, const struct cached_selection *cached)
 {
-    const struct cached_selection *cached = self->cached;
     uint64_t first = max_u64(cached->newer_first,
                              offset_set_skip(self->kept.removed, self->stream->first_offset));
     return first < cached->newer_end &&
@@ -461,7 +505,7 @@ static bool correct(struct choice *self)
 {
     struct summaries *of = self->stream->summaries;
     uint64_t as_of = self->cached->as_of;
-    if (has_lost_newer(self)) {
+    if (has_lost_newer(self, self->cached)) {
         return false;
     }
     if (as_of == self->kept.end || self->made->bits == NULL) {
@@ -472,7 +516,7 @@ static bool correct(struct choice *self)
     for (size_t i = first; i < of->count; i++) {
         records += of->items[i]->summary.records;
     }
-    if (records * KEY_WORK > self->cached->work || records > LOOKUPS_MAX) {
+    if (records * KEY_WORK > self->cached->work || records > CORRECTED_MAX) {
         return false;
     }
     self->query->work += records * KEY_WORK;
@@ -483,7 +527,7 @@ static bool correct(struct choice *self)
     return true;
 }
 
-/* --- getting a selection --- */
+/* --- the cache --- */
 
 static void put_name(const struct choice *self, uint64_t number, struct buf *out)
 {
@@ -534,9 +578,154 @@ static void take_new(struct choice *self)
                                      .is_exact = true};
 }
 
-/* Select in the summary at this index, or in the draft. Returns NULL if a summary was broken. */
-static const struct selection *select_at(struct summaries *of, size_t at, struct key_query *query,
-                                         uint64_t from)
+/* The selection is now right for a stream that ends before `as_of`. */
+static void note_current(struct stream *stream, struct cached_selection *cached, uint64_t as_of)
+{
+    cached->as_of = as_of;
+    cached->newer_kept = removal_kept(stream, cached->newer_first, cached->newer_end);
+    stream->summaries->selected_end = max_u64(stream->summaries->selected_end, as_of);
+}
+
+/* --- surveys --- */
+
+static struct span survey_name(const struct choice *self, struct buf *out)
+{
+    struct summaries *of = self->stream->summaries;
+    if (of->survey_number == 0) {
+        of->survey_number = ++of->items[0]->shelf->numbers;
+    }
+    put_name(self, of->survey_number, out);
+    return buf_span(out);
+}
+
+/* Returns the survey that has the offsets from `first` to before `end`, or NULL. */
+static struct cached_selection *survey_find(const struct choice *self, uint64_t first, uint64_t end)
+{
+    struct selections *cache = self->stream->logd->selections;
+    LOCAL_BUF(name);
+    struct cached_selection *survey =
+        selection_cache_find(cache, survey_name(self, &name), first, self->kept.end);
+    if (survey != NULL && has_lost_newer(self, survey)) {
+        selection_cache_drop(cache, survey);
+        return NULL;
+    }
+    return survey != NULL && end <= survey->selection.end ? survey : NULL;
+}
+
+/* Merge the next keys. Returns the number of entries that it took. */
+static uint64_t survey_merge(const struct choice *self, struct cached_selection *survey)
+{
+    const struct summaries *of = self->stream->summaries;
+    struct selection *made = &survey->selection;
+    struct span start = common_start(self->query->filter);
+    struct merge merge __attribute__((cleanup(merge_release)));
+    merge_init(&merge, kept_between(self, made->first, survey->as_of));
+    for (size_t i = summaries_find(of, made->first);
+         i < of->count && of->items[i]->summary.first < survey->as_of; i++) {
+        merge_add(&merge, &of->items[i]->summary, buf_span(&survey->next_key));
+    }
+    while (merge_next(&merge) && span_begins_with(merge.key, start)) {
+        if (merge.newest != 0 && merge.newest < made->end) {
+            choose(made, merge.newest);
+        }
+        (void) note_newer(survey, merge.has_older ? merge.newest : 0);
+        if (merge.entries >= lookups_max(of) / 4) {
+            buf_set(&survey->next_key, merge_rest(&merge));
+            survey->steps_due--;
+            return merge.entries;
+        }
+    }
+    survey->is_finished = true;
+    survey->steps_due = 0;
+    return merge.entries;
+}
+
+/* Take a step, unless this turn has had its share. Returns ERR_OVERLOADED for the next turn. */
+static int survey_step(const struct choice *self, struct cached_selection *survey)
+{
+    struct summaries *of = self->stream->summaries;
+    if (!key_search_may_work(self->stream)) {
+        return key_search_pause(self->stream, 0);
+    }
+    uint64_t entries = survey_merge(self, survey);
+    of->survey_debt += entries * SURVEY_LOOKUPS;
+    self->query->work += entries * KEY_WORK;
+    if (summaries_drop_broken(of)) {
+        selection_cache_drop(self->stream->logd->selections, survey);
+    } else {
+        note_current(self->stream, survey, survey->as_of);
+        selection_cache_keep(self->stream->logd->selections, survey, span_of(""));
+    }
+    return key_search_pause(self->stream, entries * KEY_WORK);
+}
+
+/* Use the survey for the summary at this index, if there is one. ERR_OVERLOADED: it is not finished
+ * yet. */
+static int take_survey(struct choice *self, size_t at)
+{
+    const struct summaries *of = self->stream->summaries;
+    struct cached_selection *survey =
+        survey_find(self, self->kept.first, min_u64(self->summary->end, self->kept.end));
+    if (survey != NULL && survey->steps_due != 0) {
+        return survey_step(self, survey);
+    }
+    if (survey != NULL && survey->is_finished) {
+        selection_cache_keep(self->stream->logd->selections, survey, span_of(""));
+        self->survey = survey;
+        self->lookups = of->count - max_u64(at, summaries_find(of, survey->as_of)) + 1;
+    }
+    return 0;
+}
+
+/* Returns an empty survey that begins with the summary at this index, at the offset `first`. */
+static struct cached_selection *survey_new(const struct choice *self, size_t at, uint64_t first)
+{
+    const struct summaries *of = self->stream->summaries;
+    struct selections *cache = self->stream->logd->selections;
+    size_t last = min_u64(at + SURVEY_SUMMARIES_MAX, of->count) - 1;
+    uint64_t as_of = min_u64(of->items[last]->summary.end, self->kept.end);
+    uint64_t end = of->items[summaries_find(of, first + SURVEY_OFFSETS_MAX) - 1]->summary.end;
+    struct cached_selection *survey = selection_cache_new(cache);
+    LOCAL_BUF(name);
+    survey->selection =
+        (struct selection){.stream = self->stream, .first = first, .end = min_u64(end, as_of)};
+    buf_set(&survey->next_key, common_start(self->query->filter));
+    note_current(self->stream, survey, as_of);
+    selection_cache_keep(cache, survey, survey_name(self, &name));
+    return survey;
+}
+
+/* After a new selection of last records: if its lookups were costly, let the next queries work on a
+ * survey. The cache must keep the selection, since only one selection may be unkept. */
+static void plan_survey(const struct choice *self, size_t at)
+{
+    struct summaries *of = self->stream->summaries;
+    uint64_t first = self->made->end;
+    uint64_t records = min_u64(first - self->made->first, self->summary->records);
+    uint64_t saved = self->survey != NULL ? records * (of->count - at + 1 - self->lookups) : 0;
+    of->survey_debt -= min_u64(of->survey_debt, self->looked_up + saved);
+    at = summaries_find(of, first);
+    first = at < of->count ? max_u64(first, of->items[at]->summary.first) : UINT64_MAX;
+    if (self->survey != NULL || first >= self->kept.end ||
+        self->looked_up <= max_u64(records * SURVEY_LOOKUPS, lookups_max(of) / 8)) {
+        return;
+    }
+    struct cached_selection *survey =
+        survey_find(self, first, min_u64(of->items[at]->summary.end, self->kept.end));
+    if (survey == NULL && of->survey_debt == 0) {
+        survey = survey_new(self, at, first);
+    }
+    if (survey != NULL && !survey->is_finished) {
+        survey->steps_due = SURVEY_STEPS;
+    }
+}
+
+/* --- getting a selection --- */
+
+/* Select in the summary at this index, or in the draft. Leaves *ret_selection alone if a summary was
+ * broken. Returns 0 or ERR_OVERLOADED. */
+static int select_at(struct summaries *of, size_t at, struct key_query *query, uint64_t from,
+                     const struct selection **ret_selection)
 {
     struct stream *stream = of->stream;
     struct summary *summary = at < of->count ? &of->items[at]->summary : NULL;
@@ -551,6 +740,11 @@ static const struct selection *select_at(struct summaries *of, size_t at, struct
                           .lookups = of->count - at + 1};
     put_name(&self, summary != NULL ? of->items[at]->number : of->draft_number, &name);
     take_cached(&self, buf_span(&name));
+    bool asks_later = self.cached == NULL && query->only_last && summary != NULL;
+    int error = asks_later ? take_survey(&self, at) : 0;
+    if (error != 0) {
+        return error;
+    }
     if (self.cached == NULL) {
         take_new(&self);
     }
@@ -565,17 +759,19 @@ static const struct selection *select_at(struct summaries *of, size_t at, struct
     if ((query->only_last || (summary != NULL && summary->is_broken)) &&
         summaries_drop_broken(of)) {
         selection_cache_drop(stream->logd->selections, cached);
-        return NULL;
+        return 0;
     }
     if (query->only_last) {
-        cached->as_of = end;
-        cached->newer_kept = removal_kept(stream, cached->newer_first, cached->newer_end);
-        of->selected_end = max_u64(of->selected_end, end);
+        note_current(stream, cached, end);
     }
     if (cached->work >= COSTLY_WORK) {
         selection_cache_keep(stream->logd->selections, cached, buf_span(&name));
+        if (asks_later) {
+            plan_survey(&self, at);
+        }
     }
-    return self.made;
+    *ret_selection = self.made;
+    return 0;
 }
 
 static const struct selection *select_all(struct stream *stream, uint64_t first, uint64_t end)
@@ -622,7 +818,7 @@ int selection_get(struct stream *stream, struct key_query *query, uint64_t from,
                   : of->draft.first != 0 ? of->draft.first
                                          : stream->next_offset;
         if (from >= gap_end) {
-            found = select_at(of, at, query, from);
+            error = select_at(of, at, query, from, &found);
         } else if (query->fills_gaps && query->work < FILL_WORK_MAX) {
             error = summaries_fill(of, from, gap_end, &query->work, ret_corrupt_last);
         } else {

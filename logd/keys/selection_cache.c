@@ -1,5 +1,5 @@
-/* selection_cache: see the header. Owns the selections. Must never drop the selection that was
- * kept last, because its caller still uses it. */
+/* selection_cache: see the header. Owns the selections. Must never drop the two selections that
+ * were kept last, because their caller still uses them. */
 #include "logd/keys/selection_cache.h"
 
 #include "logd/base/core.h"
@@ -31,6 +31,7 @@ void selection_cache_drop(struct selections *self, struct cached_selection *item
     list_remove(&item->of_bucket);
     list_remove(&item->of_use);
     buf_release(&item->name);
+    buf_release(&item->next_key);
     mem_free(item->selection.bits);
     mem_free(item);
 }
@@ -64,7 +65,7 @@ void selection_cache_keep(struct selections *self, struct cached_selection *item
     item->used_ms = loop_now_ms(self->loop);
     list_move_back(&self->used, &item->of_use);
     LIST_EACH (struct cached_selection, old, &self->used, of_use) {
-        if (self->bytes <= BYTES_MAX || old == item) {
+        if (self->bytes <= BYTES_MAX || old == item || old->of_use.next == &item->of_use) {
             break;
         }
         selection_cache_drop(self, old);

@@ -19,6 +19,11 @@ struct cached_selection {
     uint64_t newer_end;
     uint64_t newer_kept; /* how many kept records that range had */
 
+    /* For a survey (selection.c): */
+    struct buf next_key; /* the keys before this one are merged */
+    uint32_t steps_due;  /* that queries take before they get results again */
+    bool is_finished;
+
     /* Only for selection_cache.c: */
     struct buf name;
     struct list of_bucket;
@@ -31,7 +36,7 @@ struct cached_selection {
  * it. */
 struct cached_selection *selection_cache_new(struct selections *self);
 /* Keep a new selection, or note that a kept one was used and may have grown. `name` is all that
- * the selection depends on. Other selections may be dropped. */
+ * the selection depends on; only a new selection needs it. Other selections may be dropped. */
 void selection_cache_keep(struct selections *self, struct cached_selection *item, struct span name);
 /* Returns the most recent selection of this name that has the offset `from`, or ends right before
  * it, and whose `as_of` is at most `end`. NULL: there is none. */

@@ -18,6 +18,7 @@
 #include "logd/keys/key_search.h"
 #include "logd/keys/key_table.h"
 #include "logd/keys/private.h"
+#include "logd/keys/selection.h"
 #include "logd/keys/summaries.h"
 #include "logd/readers/search.h"
 #include "tests/lib/test.h"
@@ -642,6 +643,142 @@ TEST_WITH(node, a_repeated_count_costs_what_has_changed)
         ck_assert_uint_lt(work_of_count(node, keys, KEYS - 2 * i), first_work / 50);
         ck_assert_uint_lt(work_of_count(node, matches, KEYS - i), first_work / 50);
     }
+}
+
+/* --- surveys --- */
+
+enum { WIDE_KEYS = 50000, WIDE_RECORDS = 120000, WIDE_STEP = 2048 };
+
+/* A stream with long keys, so that a few thousand of them fill a summary. */
+struct wide {
+    struct prng prng;
+    unsigned records[WIDE_RECORDS]; /* the key of each offset; 0: removed */
+    uint64_t next;
+};
+
+/* With `is_random`, keys repeat, and one key has whole pages of offsets in the summaries. */
+static void wide_publish(struct wide *self, struct node *node, unsigned count, bool is_random)
+{
+    LOCAL_BUF(batch);
+    bool is_hot = is_random && prng_below(&self->prng, 8) == 0;
+    for (unsigned i = 0; i < count * (is_hot ? 3 : 1) && self->next < WIDE_RECORDS; i++) {
+        unsigned key = is_hot      ? 7
+                       : is_random ? 1 + (unsigned) prng_below(&self->prng, WIDE_KEYS - 1)
+                                   : (unsigned) self->next;
+        self->records[self->next++] = key;
+        const char *text = STR_FORMAT(300, "%u.%020u.%0*u", key % 3, key * 7919 % WIDE_KEYS,
+                                      key % 50 == 0 ? 250 : 200, key);
+        batch_append(&batch, span_of("x"), (struct span){0}, span_of(text), (struct span){0});
+    }
+    if (batch.size != 0) {
+        publish_batch(node, NODE_STREAM, &batch);
+    }
+}
+
+static void wide_change(struct wide *self, struct node *node)
+{
+    uint64_t first = node_stream(node, NODE_STREAM)->first_offset;
+    uint64_t event = prng_below(&self->prng, 4);
+    uint64_t at = first + prng_below(&self->prng, self->next - first - 20);
+    if (event == 0) {
+        (void) node_remove(node, NODE_STREAM, at, at + 19);
+        memset(self->records + at, 0, 20 * sizeof(unsigned));
+    } else if (event == 1) {
+        node_purge(node, NODE_STREAM, first + 20);
+        memset(self->records, 0, (first + 20) * sizeof(unsigned));
+    } else {
+        wide_publish(self, node, event == 2 ? 1000 : 3, true);
+    }
+}
+
+/* Select the last records from `from` on, in at most `calls` turns. `found` gets a flag for each
+ * offset. Returns the work, and raises *ret_step_max to the most work of a turn. */
+static uint64_t select_last(struct node *node, struct key_query query, uint64_t from,
+                            unsigned calls, bool *found, uint64_t *ret_step_max)
+{
+    struct stream *stream = node_stream(node, NODE_STREAM);
+    uint64_t end = query.before != 0 ? query.before : stream->next_offset;
+    uint64_t work = 0;
+    query.only_last = query.fills_gaps = true;
+    for (; (from = offset_set_skip(removal_hidden(stream), from)) < end && calls != 0; calls--) {
+        const struct selection *chosen;
+        uint64_t corrupt_last;
+        key_search_turn(stream);
+        query.work = 0;
+        int error = selection_get(stream, &query, from, &chosen, &corrupt_last);
+        ck_assert(error == 0 || error == ERR_OVERLOADED);
+        for (; error == 0 && from < chosen->end; from++) {
+            found[from] = selection_next(chosen, from) == from;
+        }
+        work += query.work;
+        *ret_step_max = max_u64(*ret_step_max, query.work);
+    }
+    return work;
+}
+
+TEST_WITHIN(the_last_records_of_four_times_the_keys_cost_about_four_times_as_much, 120)
+{
+    static struct wide wide = {.next = 1};
+    static bool found[WIDE_RECORDS];
+    struct node node CLOSED_BY(node_end);
+    uint64_t work[2];
+    uint64_t step_max[2] = {0};
+    node_init(&node);
+    node_start(&node);
+    for (unsigned i = 0; i < 2; i++) {
+        while (wide.next < (i == 0 ? 25000 : 100000)) {
+            wide_publish(&wide, &node, 1000, false);
+        }
+        struct summaries *summaries = node_stream(&node, NODE_STREAM)->summaries;
+        summaries->lookups_max = (uint64_t) WIDE_STEP * 4;
+        summaries->revelations++; /* so that no cached selection is used */
+        work[i] = select_last(&node, (struct key_query){0}, 1, UINT_MAX, found, &step_max[i]);
+        ck_assert_ptr_null(memchr(found + 1, false, wide.next - 1));
+    }
+    ck_assert_uint_lt(work[1], work[0] * 5);
+    ck_assert_uint_lt(step_max[1], step_max[0] * 3 / 2);
+}
+
+TEST_WITHIN(surveys_follow_the_changes_between_their_steps, 120)
+{
+    static struct wide wide = {.next = 1};
+    static bool found[WIDE_RECORDS];
+    struct node node CLOSED_BY(node_end);
+    uint64_t step_max = 0;
+    unsigned surveys = 0;
+    node_init(&node);
+    node_start(&node);
+    prng_init(&wide.prng, test_seed());
+    while (wide.next < 70000) {
+        wide_publish(&wide, &node, 1000, true);
+    }
+    struct stream *stream = node_stream(&node, NODE_STREAM);
+    stream->summaries->lookups_max = WIDE_STEP;
+    for (unsigned round = 0; round < 12; round++) {
+        struct key_filter *filter = key_filter_new(span_of(round % 3 == 1 ? "1.#" : ""));
+        struct key_query query = {.filter = filter,
+                                  .before = round % 4 == 3 ? wide.next - 9000 : 0};
+        stream->summaries->revelations += round % 2;
+        stream->summaries->survey_debt = 0;
+        for (unsigned i = 0; i < 3; i++) {
+            (void) select_last(&node, query, stream->first_offset, 25, found, &step_max);
+            surveys += stream->summaries->survey_debt != 0;
+            wide_change(&wide, &node);
+        }
+        (void) select_last(&node, query, stream->first_offset, UINT_MAX, found, &step_max);
+        bool is_seen[WIDE_KEYS] = {true};
+        uint64_t wrong = 0;
+        for (uint64_t at = query.before != 0 ? query.before : wide.next; --at != 0;) {
+            unsigned key = wide.records[at];
+            bool is_folded = key % 50 == 0; /* then the filter may be left to the reader */
+            bool is_last = !is_seen[key] && (filter == NULL || key % 3 == 1);
+            wrong += key != 0 && found[at] != is_last && (is_last || is_seen[key] || !is_folded);
+            is_seen[key] = true;
+        }
+        ck_assert_uint_eq(wrong, 0);
+        key_filter_destroy(&filter);
+    }
+    ck_assert_uint_ge(surveys, 6);
 }
 
 TEST(the_hash_of_summaries_tells_pairs_of_small_numbers_apart)
