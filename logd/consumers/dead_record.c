@@ -2,10 +2,10 @@
 #include "logd/consumers/dead_move.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "common/base/bytes.h"
 #include "common/base/invariant.h"
+#include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_group.h"
 #include "common/gateways/kafka_topic.h"
@@ -14,7 +14,7 @@
 #include "logd/group/dead.h"
 #include "logd/ids/key.h"
 
-enum { ID_GROUP_MAX = 48, ID_MAX = 128 };
+enum { ID_GROUP_MAX = 48, ID_MAX = 128, USUAL_HEADERS_BYTES = 512 };
 
 #define KAFKA_PREFIX "__dlq.errors."
 
@@ -49,7 +49,8 @@ void deadletter_id(const struct deadletter_origin *origin, uint64_t offset, uint
         buf_append(out, span_make(origin->group.data, ID_GROUP_MAX - 17));
         buf_printf(out, "~%016" PRIx64, ids_payload_hash(origin->group));
     }
-    buf_printf(out, "/%" PRIu64, offset);
+    buf_append_byte(out, '/');
+    json_unsigned(out, offset);
     if (round != 0) {
         buf_printf(out, "/%" PRIu32, round);
     }
@@ -70,9 +71,9 @@ static void put_text(struct buf *headers, const char *name, struct span value)
 
 static void put_number(struct buf *headers, const char *name, uint64_t value)
 {
-    char text[24];
-    int size = snprintf(text, sizeof text, "%" PRIu64, value);
-    batch_header_append(headers, span_of(name), span_make(text, (size_t) size));
+    LOCAL_BUF(digits);
+    json_unsigned(&digits, value); /* several times as fast as printf */
+    batch_header_append(headers, span_of(name), buf_span(&digits));
 }
 
 static void put_for_kafka(struct buf *headers, const struct deadletter_origin *origin,
@@ -119,6 +120,7 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     LOCAL_BUF(id);
     int more = batch_next(&record, &read);
     INVARIANT(more == 1); /* the record was checked when it was stored */
+    (void) buf_reserve(&headers, USUAL_HEADERS_BYTES); /* growing would copy them */
     struct span rest = read.raw;
     struct span name;
     struct span value;
