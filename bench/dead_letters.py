@@ -25,6 +25,8 @@ def measure(settings: Settings, count: int) -> dict[str, float]:
         return {"reject, processor µs each": cost(
                     f"consume jobs -g work -n {count + 1} --reject --nack-every 2",
                     f"read dead --follow -n {count}"),
+                "read the copies, processor µs each": cost("read dead"),
                 "list, processor µs each": cost("dlq ls jobs work"),
+                "list as JSON, processor µs each": cost("dlq ls jobs work -o json"),
                 "replay, processor µs each": cost(
                     "dlq replay jobs work --all", f"consume jobs -g work -n {count} --idle 5s")}

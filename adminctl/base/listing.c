@@ -11,6 +11,7 @@
 
 #include "adminctl/base/foreign.h"
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/output.h"
 
 /* A short form loses these columns, one by one, until it fits the terminal. */
 static const char SPARE[] =
@@ -74,6 +75,11 @@ void listing_set_form(const struct ctl *ctl, const char *form)
 {
     short_form = form;
     is_shortened = listing_is_short(ctl);
+}
+
+bool listing_needs_rows(const struct ctl *ctl)
+{
+    return given_sort != NULL || ctl_is_for_person(ctl) || output_is_diverted();
 }
 
 int listing_arrange(struct output *out)

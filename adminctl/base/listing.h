@@ -21,6 +21,10 @@ bool listing_shows(const struct ctl *ctl, const Railgun__ListItem *item);
 /* Set the short form of the command's result (common/show/arrange.h). The text is borrowed. */
 void listing_set_form(const struct ctl *ctl, const char *form);
 
+/* Will the result be sorted, shortened or merged? If not, its rows may be rendered early
+ * (common/show/output_rows.h). */
+bool listing_needs_rows(const struct ctl *ctl);
+
 /* Call `list`; with --all-namespaces, once in each namespace. Returns its first exit code. */
 int listing_each_namespace(struct ctl *ctl, int (*list)(struct ctl *ctl, void *ud), void *ud);
 /* End a row that `list` has added. */

@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/dead_letters.h"
+#include "common/show/output_rows.h"
 
 #include "adminctl/base/listing.h"
 #include "adminctl/base/namespaces.h"
@@ -25,6 +26,7 @@ struct letters {
     uint64_t left;
     bool has_more;
     bool is_short;    /* the list is for a person */
+    bool needs_rows;  /* see listing_needs_rows */
     bool is_restored; /* the current stream, maybe under another name than its copies have */
     bool has_group;   /* the one that the user has named */
     int exit_code;    /* of the first group that was left out */
@@ -70,6 +72,9 @@ static void put_page(struct letters *self, const Railgun__DeadLetters *request,
         output_object(self->out, NULL);
         dead_page_show(page, i, self->is_short, self->out);
         listing_end_row(self->ctl, self->out);
+        if (!self->needs_rows) {
+            output_render_rows(self->out);
+        }
     }
     dead_page_destroy(&page);
 }
@@ -158,7 +163,8 @@ static int dlq_ls(struct ctl *ctl)
     struct letters self = {.ctl = ctl,
                            .out = report_list(ctl),
                            .left = given_limit,
-                           .is_short = listing_is_short(ctl)};
+                           .is_short = listing_is_short(ctl),
+                           .needs_rows = listing_needs_rows(ctl)};
     int result = listing_each_namespace(ctl, list_namespace, &self);
     if (result != 0) {
         output_discard(&self.out);

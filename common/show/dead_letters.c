@@ -48,7 +48,9 @@ static bool is_copy(const struct dead_page *self, const struct row *row,
     struct span group = {0};
     struct span offset = {0};
     struct span rest = record->raw;
-    for (struct span name, value; batch_header_next(&rest, &name, &value) == 1;) {
+    for (struct span name, value;
+         (stream.data == NULL || group.data == NULL || offset.data == NULL) &&
+         batch_header_next(&rest, &name, &value) == 1;) {
         struct span *wanted = span_is(name, "rg-dlq-stream")   ? &stream
                               : span_is(name, "rg-dlq-group")  ? &group
                               : span_is(name, "rg-dlq-offset") ? &offset
@@ -221,7 +223,8 @@ void dead_page_show(const struct dead_page *self, size_t index, bool is_short, s
     output_text(out, "group", span_of(self->source.group));
     words_put_time(out, "time", row->ts_us);
     if (row->is_found) {
-        output_number_as(out, "bytes", row->bytes, BYTES_TEXT(row->bytes));
+        output_number_as(out, "bytes", row->bytes,
+                         output_is_json(out) ? "" : BYTES_TEXT(row->bytes));
         output_text(out, "key", buf_span(&row->key));
         output_text(out, "payload", buf_span(&row->payload));
     } else {

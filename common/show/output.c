@@ -7,14 +7,16 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "common/base/invariant.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/show/output_rows.h"
 #include "common/show/output_tree.h"
 #include "common/show/words.h"
 
-enum { COLUMNS_MAX = 24, CELL_MAX = 512, BLOCK_BYTES = 16 << 10 };
+enum { CELL_MAX = 512, BLOCK_BYTES = 16 << 10 };
 
 /* A long list has millions of small nodes and texts, and all of them end together. */
 struct output_block {
@@ -160,153 +162,178 @@ void output_real(struct output *self, const char *name, double value, unsigned d
 
 /* --- JSON --- */
 
-static void json_node(struct buf *out, const struct node *node, unsigned depth)
+static void json_node(struct buf *out, const struct node *node, unsigned depth);
+
+/* Append the members of an object or list. `earlier` members were appended before. */
+static void json_members(struct buf *out, const struct node *node, unsigned depth, size_t earlier)
 {
-    if (node->type == NODE_TEXT) {
-        json_quoted(out, node->text);
-        return;
-    }
-    if (node->type == NODE_RAW) {
-        buf_append(out, node->text);
-        return;
-    }
     bool is_list = node->type == NODE_LIST;
-    buf_append_byte(out, is_list ? '[' : '{');
     for (const struct node *child = node->first; child != NULL; child = child->next) {
-        /* Print each element of an outer list on its own line, so that grep works. */
-        buf_append_text(out, is_list && depth < 2 ? "\n  " : child == node->first ? "" : " ");
+        bool is_first = earlier == 0 && child == node->first;
+        if (is_list && depth < 2) { /* each element has its own line, so that grep works */
+            buf_append(out, is_first ? span_of("\n  ") : span_of(",\n  "));
+        } else if (!is_first) {
+            buf_append(out, span_of(", "));
+        }
         if (!is_list) {
             json_quoted(out, span_or_empty(child->name));
-            buf_append_text(out, ": ");
+            buf_append(out, span_of(": "));
         }
         json_node(out, child, depth + 1);
-        if (child->next != NULL) {
-            buf_append_byte(out, ',');
-        }
     }
-    if (is_list && depth < 2 && node->first != NULL) {
+}
+
+/* Append the remaining members, and the closing bracket. */
+static void json_finish(struct buf *out, const struct node *node, unsigned depth, size_t earlier)
+{
+    bool is_list = node->type == NODE_LIST;
+    json_members(out, node, depth, earlier);
+    if (is_list && depth < 2 && (earlier != 0 || node->first != NULL)) {
         buf_append_byte(out, '\n');
     }
     buf_append_byte(out, is_list ? ']' : '}');
 }
 
+static void json_node(struct buf *out, const struct node *node, unsigned depth)
+{
+    if (node->type == NODE_TEXT) {
+        json_quoted(out, node->text);
+    } else if (node->type == NODE_RAW) {
+        buf_append(out, node->text);
+    } else {
+        buf_append_byte(out, node->type == NODE_LIST ? '[' : '{');
+        json_finish(out, node, depth, 0);
+    }
+}
+
 /* --- tables --- */
 
-static const char *cell(const struct node *node, char out[CELL_MAX])
+/* What a table needs to know of a cell's text. */
+struct cell {
+    uint16_t size;
+    uint16_t width; /* on the screen */
+    uint8_t column;
+    bool is_last;
+};
+
+/* Write the node's text with control characters escaped. */
+static struct cell cell_write(const struct node *node, uint8_t out[CELL_MAX])
 {
+    static const uint8_t hex[] = "0123456789abcdef";
     struct span text = node->human.size > 0 ? node->human : node->text;
+    char count[24];
     size_t used = 0;
+    size_t hidden = 0; /* continuation bytes of UTF-8 take no column */
     if (node->type == NODE_OBJECT || node->type == NODE_LIST) {
-        return str_format(out, CELL_MAX, "%zu", node->children);
+        text = span_of(str_format(count, sizeof(count), "%zu", node->children));
     }
-    while (used < text.size && used < CELL_MAX - 8 && text.data[used] >= ' ' &&
-           text.data[used] <= '~') { /* most cells have only such characters */
-        out[used] = (char) text.data[used];
-        used++;
-    }
-    text = span_after(text, used);
-    while (text.size > 0 && used < CELL_MAX - 8) {
-        size_t size = words_plain_size(text);
-        if (size == 0) {
-            used += (size_t) snprintf(out + used, CELL_MAX - used, "\\x%02x", text.data[0]);
-            size = 1;
-        } else {
-            memcpy(out + used, text.data, size);
-            used += size;
+    for (size_t at = 0; at < text.size && used < CELL_MAX - 8;) {
+        uint8_t byte = text.data[at];
+        if (byte >= ' ' && byte <= '~') { /* most cells have only such characters */
+            out[used++] = text.data[at++];
+            continue;
         }
-        text = span_make(text.data + size, text.size - size);
+        size_t size = byte > INT8_MAX ? words_plain_size(span_after(text, at)) : 0;
+        if (size == 0) {
+            const uint8_t escaped[] = {'\\', 'x', hex[byte >> 4], hex[byte & 15]};
+            memcpy(out + used, escaped, sizeof(escaped));
+            used += sizeof(escaped);
+            at++;
+        } else {
+            memcpy(out + used, text.data + at, size);
+            used += size;
+            at += size;
+            hidden += size - 1;
+        }
     }
-    out[used] = 0;
-    return out;
+    return (struct cell){.size = (uint16_t) used, .width = (uint16_t) (used - hidden)};
 }
 
-/* The width on the screen: continuation bytes of UTF-8 take no column. */
-static size_t cell_width(const char *text)
+/* Append the text, padded to the column's width, and then the gap or the end of the line. */
+static void cell_print(struct buf *out, struct cell cell, const uint8_t *text, size_t width,
+                       bool is_right)
 {
-    size_t width = 0;
-    for (; *text != 0; text++) {
-        width += ((uint8_t) *text & 0xc0) != 0x80;
-    }
-    return width;
+    size_t pad = cell.width < width ? width - cell.width : 0;
+    size_t before = is_right ? pad : 0;
+    size_t size = cell.size + (cell.is_last ? before + 1 : pad + 2);
+    uint8_t *at = memset(buf_reserve(out, size), ' ', size);
+    memcpy(at + before, text, cell.size);
+    at[size - 1] = cell.is_last ? '\n' : ' ';
+    buf_advance(out, size);
 }
 
-static void append_spaces(struct buf *out, size_t count)
+static struct cell name_write(const struct node *field, uint8_t out[CELL_MAX])
 {
-    memset(buf_reserve(out, count), ' ', count);
-    buf_advance(out, count);
-}
-
-static void table_cell(struct buf *out, const char *text, size_t width, bool right, bool is_last)
-{
-    size_t own = cell_width(text);
-    size_t pad = own < width ? width - own : 0;
-    if (right) {
-        append_spaces(out, pad);
-    }
-    buf_append_text(out, text);
-    if (is_last) {
-        buf_append_byte(out, '\n');
-    } else {
-        append_spaces(out, right ? 2 : pad + 2);
-    }
+    return cell_write(&(struct node){.type = NODE_TEXT, .text = span_or_empty(field->name)}, out);
 }
 
 /* Write the title of a column, which is the name in capitals. If the cells show a unit ("12.3 s"),
  * spaces replace "_ms" at the end of the name, so that the column keeps its width. */
-static void put_title(const struct node *field, char out[CELL_MAX])
+static struct cell title_write(const struct node *field, uint8_t out[CELL_MAX])
 {
-    (void) snprintf(out, CELL_MAX, "%s", field->name);
-    size_t size = strlen(out);
-    if (field->human.size > 0 && size > 3 && strcmp(out + size - 3, "_ms") == 0) {
-        memset(out + size - 3, ' ', 3);
+    struct cell cell = name_write(field, out);
+    if (field->human.size > 0 && cell.size > 3 && memcmp(out + cell.size - 3, "_ms", 3) == 0) {
+        memset(out + cell.size - 3, ' ', 3);
     }
-    for (char *at = out; *at != 0; at++) {
-        *at = *at == '_' ? ' ' : *at >= 'a' && *at <= 'z' ? (char) (*at - 32) : *at;
+    for (uint8_t *at = out; at != out + cell.size; at++) {
+        *at = *at == '_' ? ' ' : *at >= 'a' && *at <= 'z' ? (uint8_t) (*at - 32) : *at;
+    }
+    return cell;
+}
+
+/* Add the cells of a row, or else their titles. */
+static void table_add_line(struct rendered *self, const struct node *row, bool is_titles)
+{
+    uint8_t column = 0;
+    for (const struct node *field = row->first; field != NULL && column < OUTPUT_COLUMNS_MAX;
+         field = field->next, column++) {
+        uint8_t *at = buf_reserve(&self->bytes, sizeof(struct cell) + CELL_MAX);
+        struct cell cell = (is_titles ? title_write : cell_write)(field, at + sizeof(cell));
+        cell.column = column;
+        cell.is_last = field->next == NULL;
+        memcpy(at, &cell, sizeof(cell));
+        buf_advance(&self->bytes, sizeof(cell) + cell.size);
+        self->widths[column] = max_u64(self->widths[column], cell.width);
+        if (is_titles || field->type != NODE_RAW || !span_is(field->text, "null")) {
+            self->are_right[column] = field->type == NODE_RAW;
+        }
     }
 }
 
-static void table_list(struct buf *out, const struct node *list)
+static void table_add_rows(struct rendered *self, const struct node *list)
 {
-    size_t width[COLUMNS_MAX] = {0};
-    bool right[COLUMNS_MAX] = {false};
-    char text[CELL_MAX];
+    if (self->rows == 0 && list->first != NULL) {
+        table_add_line(self, list->first, true);
+    }
+    for (const struct node *row = list->first; row != NULL; row = row->next) {
+        table_add_line(self, row, false);
+    }
+    self->rows += list->children;
+}
 
-    if (list->first == NULL) {
+/* Print the rows that are rendered already, and then those of the list. Releases `self`. */
+static void table_list(struct buf *out, struct rendered *self, const struct node *list)
+{
+    if (self->rows == 0 && list->first == NULL) {
         buf_append_text(out, "(none)\n");
-        return;
     }
-    for (const struct node *row = list->first; row != NULL; row = row->next) {
-        size_t c = 0;
-        for (const struct node *field = row->first; field != NULL && c < COLUMNS_MAX;
-             field = field->next, c++) {
-            size_t own = cell_width(cell(field, text));
-            size_t name = row == list->first ? strlen(field->name) : 0;
-            width[c] = max_u64(width[c], max_u64(own, name));
-            bool is_unknown = field->type == NODE_RAW && span_is(field->text, "null");
-            right[c] = is_unknown && row != list->first ? right[c] : field->type == NODE_RAW;
-        }
+    table_add_rows(self, list);
+    for (size_t at = 0; at < self->bytes.size;) {
+        struct cell cell;
+        memcpy(&cell, self->bytes.data + at, sizeof(cell));
+        cell_print(out, cell, self->bytes.data + at + sizeof(cell), self->widths[cell.column],
+                   self->are_right[cell.column]);
+        at += sizeof(cell) + cell.size;
     }
-    size_t c = 0;
-    for (const struct node *field = list->first->first; field != NULL && c < COLUMNS_MAX;
-         field = field->next, c++) {
-        put_title(field, text);
-        table_cell(out, text, width[c], right[c], field->next == NULL);
-    }
-    for (const struct node *row = list->first; row != NULL; row = row->next) {
-        c = 0;
-        for (const struct node *field = row->first; field != NULL && c < COLUMNS_MAX;
-             field = field->next, c++) {
-            table_cell(out, cell(field, text), width[c], right[c], field->next == NULL);
-        }
-    }
+    buf_release(&self->bytes);
 }
 
 static void table_node(struct buf *out, const struct node *node)
 {
-    char text[CELL_MAX];
+    uint8_t text[CELL_MAX];
     size_t width = 0;
     if (node->type == NODE_LIST) {
-        table_list(out, node);
+        table_list(out, &(struct rendered){0}, node);
         return;
     }
     for (const struct node *field = node->first; field != NULL; field = field->next) {
@@ -319,10 +346,40 @@ static void table_node(struct buf *out, const struct node *node)
             buf_printf(out, "\n%s\n", or_empty(field->name));
             table_node(out, field);
         } else {
-            table_cell(out, or_empty(field->name), width, false, false);
-            buf_printf(out, "%s\n", cell(field, text));
+            cell_print(out, name_write(field, text), text, width, false);
+            buf_append(out, span_make(text, cell_write(field, text).size));
+            buf_append_byte(out, '\n');
         }
     }
+}
+
+/* --- printing --- */
+
+static void free_blocks(struct output_block *block)
+{
+    for (struct output_block *older; block != NULL; block = older) {
+        older = block->older;
+        mem_free(block);
+    }
+}
+
+void output_render_rows(struct output *self)
+{
+    struct rendered *rendered = &self->rendered;
+    INVARIANT(self->open == self->root && self->root->type == NODE_LIST);
+    if (self->format == OUTPUT_JSON) {
+        json_members(&rendered->bytes, self->root, 0, rendered->rows);
+        rendered->rows += self->root->children;
+    } else {
+        table_add_rows(rendered, self->root);
+    }
+    struct output_block *kept = self->newest;
+    free_blocks(kept->older);
+    memset(kept->bytes, 0, kept->used);
+    kept->older = NULL;
+    kept->used = 0;
+    self->open = NULL;
+    output_list(self, NULL);
 }
 
 void output_discard(struct output **self)
@@ -330,21 +387,30 @@ void output_discard(struct output **self)
     if (*self == NULL) {
         return;
     }
-    for (struct output_block *block = (*self)->newest, *older; block != NULL; block = older) {
-        older = block->older;
-        mem_free(block);
-    }
+    free_blocks((*self)->newest);
+    buf_release(&(*self)->rendered.bytes);
     buf_release(&(*self)->digits);
     MEM_FREE(*self);
 }
 
 void output_render(struct output **self, struct buf *out)
 {
-    if ((*self)->root != NULL && (*self)->format == OUTPUT_JSON) {
-        json_node(out, (*self)->root, 0);
+    const struct node *root = (*self)->root;
+    struct rendered *rendered = &(*self)->rendered;
+    bool is_json = (*self)->format == OUTPUT_JSON;
+    if (rendered->rows != 0 && is_json) {
+        buf_append_byte(out, '[');
+        buf_append(out, buf_span(&rendered->bytes));
+        json_finish(out, root, 0, rendered->rows);
+    } else if (rendered->rows != 0) {
+        table_list(out, rendered, root);
+    } else if (root != NULL && is_json) {
+        json_node(out, root, 0);
+    } else if (root != NULL) {
+        table_node(out, root);
+    }
+    if (root != NULL && is_json) {
         buf_append_byte(out, '\n');
-    } else if ((*self)->root != NULL) {
-        table_node(out, (*self)->root);
     }
     output_discard(self);
 }

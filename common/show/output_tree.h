@@ -19,12 +19,23 @@ struct node {
     size_t children;
 };
 
+enum { OUTPUT_COLUMNS_MAX = 24 };
+
+/* Rows of a list that no longer need their nodes. */
+struct rendered {
+    size_t rows;
+    struct buf bytes; /* JSON, or a table's cells without their padding */
+    size_t widths[OUTPUT_COLUMNS_MAX];
+    bool are_right[OUTPUT_COLUMNS_MAX];
+};
+
 struct output {
     enum output_format format;
     struct node *root;
     struct node *open; /* the object or list to which fields are added; NULL: none is open */
     struct output_block *newest;
-    struct buf digits; /* scratch */
+    struct buf digits;        /* scratch */
+    struct rendered rendered; /* the rows before those of `root` */
 };
 
 /* Copy a text into the output's memory. A NUL follows the copy. */

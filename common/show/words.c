@@ -86,6 +86,8 @@ void words_put_time(struct output *out, const char *name, uint64_t time_us)
     } else if (output_is_json(out)) {
         output_text(out, name, span_of(TIME_TEXT(time_us)));
     } else { /* output_choose needs the number */
-        output_text_as(out, name, span_of(STR_FORMAT(24, "%" PRIu64, time_us)), TIME_TEXT(time_us));
+        LOCAL_BUF(digits);
+        json_unsigned(&digits, time_us);
+        output_text_as(out, name, buf_span(&digits), TIME_TEXT(time_us));
     }
 }

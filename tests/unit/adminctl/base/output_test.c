@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 
 #include "common/show/items.h"
+#include "common/show/output_rows.h"
 #include "common/wire/message.h"
 #include "tests/lib/test.h"
 
@@ -106,5 +107,47 @@ TEST(a_copy_that_is_far_behind_is_not_ok)
         output_end(out);
         output_render(&out, &text);
         ck_assert_ptr_nonnull(strstr(buf_text(&text), is_late ? "\"behind\"" : "\"ok\""));
+    }
+}
+
+/* Render three rows. `early` has a bit for each row after which the rows are turned into text. */
+static void render_list(enum output_format format, unsigned early, struct buf *text)
+{
+    static const char *const notes[] = {"a", "\xc3\xa4\xff\n", "last"};
+    struct output *out = output_new(format);
+    output_list(out, NULL);
+    for (unsigned i = 0; i < 3; i++) {
+        output_object(out, NULL);
+        if (i == 2) {
+            output_unknown(out, "n");
+        } else {
+            output_number(out, "n", 1 + i * 100);
+        }
+        output_text(out, "the_note", span_of(notes[i]));
+        output_number_as(out, "age_ms", 5, "5 ms");
+        output_end(out);
+        if ((early >> i & 1) != 0) {
+            output_render_rows(out);
+        }
+    }
+    output_render(&out, text);
+}
+
+TEST(rows_that_are_rendered_early_look_like_the_others)
+{
+    for (unsigned early = 0; early < 8; early++) {
+        LOCAL_BUF(table);
+        LOCAL_BUF(json);
+        render_list(OUTPUT_TABLE, early, &table);
+        render_list(OUTPUT_JSON, early, &json);
+        ck_assert_str_eq(buf_text(&table), "  N  THE NOTE   AGE   \n"
+                                           "  1  a            5 ms\n"
+                                           "101  \xc3\xa4\\xff\\x0a    5 ms\n"
+                                           "  -  last         5 ms\n");
+        ck_assert_str_eq(
+            buf_text(&json),
+            "[\n  {\"n\": 1, \"the_note\": \"a\", \"age_ms\": 5},\n"
+            "  {\"n\": 101, \"the_note\": \"\xc3\xa4\\ufffd\\u000a\", \"age_ms\": 5},\n"
+            "  {\"n\": null, \"the_note\": \"last\", \"age_ms\": 5}\n]\n");
     }
 }
