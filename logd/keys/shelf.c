@@ -14,7 +14,7 @@
 
 #define FOLDER "keys"
 
-enum { VERSION = 1, NAME_NUMBERS = 10, PAGES_MAX = 1 << 20, UNUSED_MS = 30000 };
+enum { VERSION = 1, NAME_NUMBERS = 10, PAGES_MAX = 1 << 20, UNUSED_MS = 30000, WALK_PAGES = 8 };
 
 struct cached {
     struct list node;
@@ -65,34 +65,54 @@ static void forget_page(struct shelf *self, uint64_t id)
     }
 }
 
-static bool read_page(const struct shelved *self, uint32_t page, uint8_t *data)
+static void cache_page(struct shelf *self, uint64_t id, const uint8_t *data)
 {
+    forget_page(self, id);
+    if (hash64_count(self->pages) * sizeof(struct cached) > self->logd->options.keys_bytes / 4) {
+        forget_page(self, LIST_ENTRY(self->used.next, struct cached, node)->id);
+    }
+    struct cached *page = MEM_NEW(struct cached);
+    page->id = id;
+    page->used_ms = loop_now_ms(self->logd->loop);
+    memcpy(page->data, data, SUMMARY_PAGE_BYTES);
+    list_init(&page->node);
+    list_push_back(&self->used, &page->node);
+    (void) hash64_put(self->pages, id, page); /* it is new */
+}
+
+/* Put this page into the cache, unless it is damaged. During a walk, also read the next pages:
+ * opening the file costs more than reading them. */
+static void read_pages(struct shelved *self, uint32_t first)
+{
+    uint8_t data[WALK_PAGES][SUMMARY_PAGE_BYTES] __attribute__((uninitialized));
+    bool is_walk = first != 0 && first == self->read_end && first < self->summary.key_pages;
+    uint32_t count = is_walk ? (uint32_t) min_u64(WALK_PAGES, self->summary.key_pages - first) : 1;
     LOCAL_BUF(path);
     LOCAL_FD(fd, fs_open_file(NULL, self->shelf->logd->dir_fd, path_of(self, &path), O_RDONLY));
-    return fd >= 0 &&
-           fs_pread_all(NULL, fd, data, SUMMARY_PAGE_BYTES, (uint64_t) page * SUMMARY_PAGE_BYTES) ==
-               0 &&
-           is_intact(&path, page, data);
+    if (fd < 0 || fs_pread_all(NULL, fd, data, (size_t) count * SUMMARY_PAGE_BYTES,
+                               (uint64_t) first * SUMMARY_PAGE_BYTES) != 0) {
+        return;
+    }
+    self->read_end = first + count;
+    for (uint32_t i = count; i-- != 0;) { /* the wanted page last, so that no other evicts it */
+        if (is_intact(&path, first + i, data[i])) {
+            cache_page(self->shelf, self->number * PAGES_MAX + first + i, data[i]);
+        }
+    }
 }
 
 static const uint8_t *fetch_page(struct summary *summary, uint32_t number)
 {
-    const struct shelved *item = LIST_ENTRY(summary, struct shelved, summary);
+    struct shelved *item = LIST_ENTRY(summary, struct shelved, summary);
     struct shelf *self = item->shelf;
     uint64_t id = item->number * PAGES_MAX + number;
     struct cached *page = hash64_get(self->pages, id);
     if (page == NULL) {
-        if (hash64_count(self->pages) * sizeof(*page) > self->logd->options.keys_bytes / 4) {
-            forget_page(self, LIST_ENTRY(self->used.next, struct cached, node)->id);
-        }
-        page = MEM_NEW(struct cached);
-        if (!read_page(item, number, page->data)) {
-            mem_free(page);
-            return NULL;
-        }
-        page->id = id;
-        list_init(&page->node);
-        (void) hash64_put(self->pages, id, page); /* it is new */
+        read_pages(item, number);
+        page = hash64_get(self->pages, id);
+    }
+    if (page == NULL) {
+        return NULL;
     }
     page->used_ms = loop_now_ms(self->logd->loop);
     list_move_back(&self->used, &page->node);

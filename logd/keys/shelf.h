@@ -22,8 +22,9 @@ struct shelved {
     struct shelf *shelf;
     uint64_t number; /* never used again in this process */
     uint64_t log_group;
-    uint64_t history; /* differs if the offsets may have other records */
-    uint64_t kept;    /* how many records its range had when it was made */
+    uint64_t history;  /* differs if the offsets may have other records */
+    uint64_t kept;     /* how many records its range had when it was made */
+    uint32_t read_end; /* the page after those that were last read from the file */
     /* It leaves out records whose removal is not committed. Another leader may keep those. */
     bool is_tentative;
 };

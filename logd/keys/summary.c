@@ -62,7 +62,7 @@ static void add_page(struct summary_writer *self)
 {
     memset(buf_reserve(&self->pages, SUMMARY_PAGE_BYTES), 0, SUMMARY_PAGE_BYTES);
     buf_advance(&self->pages, SUMMARY_PAGE_BYTES);
-    buf_reset(&self->key);
+    self->key.size = 0;
     self->made->pages++;
     self->used = 0;
 }
@@ -77,7 +77,8 @@ static uint8_t *begin_entry(struct summary_writer *self, uint8_t *out, struct sp
     }
     out = pb_put_varint(pb_put_varint(out, key.size - shared), shared);
     span_copy(out, span_after(key, shared));
-    buf_set(&self->key, key);
+    span_copy(self->key_bytes + shared, span_after(key, shared));
+    self->key = span_make(self->key_bytes, key.size);
     buf_append(&self->hashes, span_make(&hash, sizeof(hash)));
     self->last = self->made->first - 1;
     return out + key.size - shared;
@@ -85,7 +86,8 @@ static uint8_t *begin_entry(struct summary_writer *self, uint8_t *out, struct sp
 
 void summary_add(struct summary_writer *self, struct span key, uint64_t offset)
 {
-    int order = span_compare(key, buf_span(&self->key));
+    INVARIANT(key.size <= SUMMARY_KEY_BYTES);
+    int order = span_compare(key, self->key);
     if (order < 0 || (order == 0 && offset <= self->last)) {
         self->made->is_broken = true;
         return;
@@ -119,7 +121,6 @@ void summary_finish(struct summary_writer *self)
     made->content = buf_detach(&self->pages, &size);
     made->content = mem_resize(made->content, size + 1, 1);
     buf_release(&self->hashes);
-    buf_release(&self->key);
 }
 
 void summary_join(struct summary *made, struct summary *earlier, struct summary *later,
@@ -152,23 +153,28 @@ static struct span page_of(struct summary *self, size_t page)
     return span_make(data, data != NULL ? SUMMARY_CONTENT_BYTES : 0);
 }
 
-/* As pb_take_varint. The sizes in an entry nearly always have one byte. */
-static inline bool take_size(struct span *rest, uint64_t *ret_size)
+/* As pb_take_varint, but faster for the numbers in an entry, which have at most three bytes. */
+static inline bool take_number(struct span *rest, uint64_t *ret_number)
 {
-    if (rest->size == 0 || rest->data[0] > INT8_MAX) {
-        return pb_take_varint(rest, ret_size);
+    uint64_t number = 0;
+    for (size_t i = 0; i < 3 && i < rest->size; i++) {
+        number |= (uint64_t) (rest->data[i] & INT8_MAX) << 7 * i;
+        if (rest->data[i] <= INT8_MAX) {
+            *ret_number = number;
+            *rest = span_after(*rest, i + 1);
+            return true;
+        }
     }
-    *ret_size = rest->data[0];
-    *rest = span_after(*rest, 1);
-    return true;
+    return pb_take_varint(rest, ret_number);
 }
 
 /* Take the bytes in which an entry's key differs from the one before. */
 static inline bool take_key(struct span *rest, uint64_t *ret_shared, struct span *ret_own)
 {
     uint64_t size;
-    if (rest->size == 0 || !take_size(rest, &size) || !take_size(rest, ret_shared) || size == 0 ||
-        size > rest->size || size > SUMMARY_KEY_BYTES || *ret_shared > SUMMARY_KEY_BYTES - size) {
+    if (rest->size == 0 || !take_number(rest, &size) || !take_number(rest, ret_shared) ||
+        size == 0 || size > rest->size || size > SUMMARY_KEY_BYTES ||
+        *ret_shared > SUMMARY_KEY_BYTES - size) {
         return false;
     }
     *ret_own = span_make(rest->data, size);
@@ -189,12 +195,7 @@ bool summary_has_several(const struct summary_walk *self)
 {
     struct span offsets = self->offsets;
     uint64_t step;
-    return offsets.size > 1 && pb_take_varint(&offsets, &step) && offsets.size != 0;
-}
-
-bool summary_may_go_on(const struct summary_walk *self)
-{
-    return self->rest.size == 0 || self->rest.data[0] == 0;
+    return offsets.size > 1 && take_number(&offsets, &step) && offsets.size != 0;
 }
 
 bool summary_next(struct summary_walk *self)
@@ -224,13 +225,14 @@ bool summary_next(struct summary_walk *self)
     return !summary->is_broken;
 }
 
-bool summary_next_offset(struct summary_walk *self)
+/* With -fPIC, the compiler inlines no public function. */
+static inline bool next_offset(struct summary_walk *self)
 {
     uint64_t step;
     if (self->offsets.size == 0) {
         return false;
     }
-    if (!pb_take_varint(&self->offsets, &step) || step >= self->summary->end - self->offset) {
+    if (!take_number(&self->offsets, &step) || step >= self->summary->end - self->offset) {
         self->summary->is_broken = true;
         return false;
     }
@@ -238,12 +240,17 @@ bool summary_next_offset(struct summary_walk *self)
     return true;
 }
 
+bool summary_next_offset(struct summary_walk *self)
+{
+    return next_offset(self);
+}
+
 uint64_t summary_last_offset(struct summary_walk *self, const struct kept *kept)
 {
     struct span offsets = self->offsets;
     uint64_t before = self->offset;
     uint64_t last = 0;
-    while (summary_next_offset(self)) {
+    while (next_offset(self)) {
         last = self->offset < kept->end ? self->offset : last;
     }
     if (last == 0 || kept_has(kept, last)) {
@@ -252,7 +259,7 @@ uint64_t summary_last_offset(struct summary_walk *self, const struct kept *kept)
     self->offsets = offsets; /* walk again, and check each */
     self->offset = before;
     last = 0;
-    while (summary_next_offset(self)) {
+    while (next_offset(self)) {
         last = kept_has(kept, self->offset) ? self->offset : last;
     }
     return last;

@@ -47,11 +47,12 @@ struct summary_writer {
     struct summary *made;
     struct buf pages;
     struct buf hashes;
-    struct buf key;
+    struct span key; /* of the last entry of the last page */
+    uint8_t key_bytes[SUMMARY_KEY_BYTES];
     size_t used;   /* of the last page */
     uint64_t last; /* offset */
 };
-/* Add records in the order of their keys, and then of their offsets. */
+/* Add records in the order of their folded keys, and then of their offsets. */
 void summary_add(struct summary_writer *self, struct span key, uint64_t offset);
 void summary_finish(struct summary_writer *self);
 /* Fill `made` with the kept records of two summaries. `later` may be NULL. */
@@ -80,7 +81,10 @@ uint64_t summary_last_offset(struct summary_walk *self, const struct kept *kept)
 /* Before its offsets are taken: has the entry more than one? */
 bool summary_has_several(const struct summary_walk *self);
 /* May the next entry have the same key? */
-bool summary_may_go_on(const struct summary_walk *self);
+static inline bool summary_may_go_on(const struct summary_walk *self)
+{
+    return self->rest.size == 0 || self->rest.data[0] == 0;
+}
 
 bool summary_may_have(struct summary *self, uint64_t hash);
 /* The offset of the key's last kept record; 0: none. */
