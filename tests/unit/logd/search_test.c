@@ -739,6 +739,29 @@ TEST_WITHIN(the_last_records_of_four_times_the_keys_cost_about_four_times_as_muc
     ck_assert_uint_lt(step_max[1], step_max[0] * 3 / 2);
 }
 
+TEST_WITH(node, a_record_that_a_survey_has_outdated_returns_when_the_newer_record_is_removed)
+{
+    enum { OLDER = 15000, NEWER = 30001 };
+    static struct wide wide = {.next = 1};
+    static bool found[WIDE_RECORDS];
+    uint64_t step_max = 0;
+    while (wide.next < 40000) {
+        if (wide.next == NEWER) {
+            wide.next = OLDER; /* it is the next key */
+            wide_publish(&wide, node, 1, false);
+            wide.next = NEWER + 1;
+        }
+        wide_publish(&wide, node, 1000, false);
+    }
+    node_stream(node, NODE_STREAM)->summaries->lookups_max = WIDE_STEP;
+    (void) select_last(node, (struct key_query){0}, 1, UINT_MAX, found, &step_max);
+    ck_assert(!found[OLDER] && found[NEWER]);
+    ck_assert_uint_eq(node_remove(node, NODE_STREAM, NEWER, NEWER), 1);
+    found[NEWER] = false; /* select_last may pass over a removed record */
+    (void) select_last(node, (struct key_query){0}, 1, UINT_MAX, found, &step_max);
+    ck_assert(found[OLDER] && !found[NEWER]);
+}
+
 TEST_WITHIN(surveys_follow_the_changes_between_their_steps, 120)
 {
     static struct wide wide = {.next = 1};
