@@ -4,8 +4,8 @@
 
 #include "common/show/output.h"
 
-/* Turn the rows that the outermost list has so far into text, and reuse their memory. These rows can
- * then no longer be arranged or merged. No row may be open. */
+/* Turn the rows that the outermost list has so far into text, and reuse their memory. These rows
+ * can then no longer be arranged or merged. No row may be open. */
 void output_render_rows(struct output *self);
 
 #endif

@@ -722,8 +722,8 @@ static void plan_survey(const struct choice *self, size_t at)
 
 /* --- getting a selection --- */
 
-/* Select in the summary at this index, or in the draft. Leaves *ret_selection alone if a summary was
- * broken. Returns 0 or ERR_OVERLOADED. */
+/* Select in the summary at this index, or in the draft. Leaves *ret_selection alone if a summary
+ * was broken. Returns 0 or ERR_OVERLOADED. */
 static int select_at(struct summaries *of, size_t at, struct key_query *query, uint64_t from,
                      const struct selection **ret_selection)
 {
