@@ -8,7 +8,6 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/bus/bundle.h"
 #include "common/bus/knock.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/freshness.h"
@@ -73,7 +72,6 @@ struct effect {
     bool is_revocation;
     uint64_t knock_until_ms; /* 0: the knocks have not begun */
     struct wheel_timer timer;
-    struct wheel_timer audit_timer;
 };
 
 /* --- the answer --- */
@@ -209,7 +207,6 @@ static void effect_free(struct effect *self, const struct frontd *frontd)
 {
     INVARIANT(list_is_empty(&self->followers));
     wheel_cancel(loop_wheel(frontd->loop), &self->timer);
-    wheel_cancel(loop_wheel(frontd->loop), &self->audit_timer);
     for (size_t i = 0; i < self->count; i++) {
         knock_destroy(&self->nodes[i].knock);
     }
@@ -383,16 +380,12 @@ static bool ask_leader(struct effect *self)
     return true;
 }
 
-/* On a lone node, a stored change is never refused. So log it while the logd answers. */
-static void on_audit_timer(struct wheel_timer *timer, void *ud)
+/* On a lone node, a stored change is never refused. So log the change while the logd answers. */
+static void audit_early(const struct effect *self, struct request *request)
 {
-    (void) timer;
-    struct request *request = ud;
-    struct frontd *frontd = request->frontd;
-    struct request stored = {.audit = request->audit};
-    request->audit = NULL;
-    bus_flush(frontd->bus); /* the questions leave first; a failure may end the request */
-    audit_outcome(frontd->audit, &stored);
+    if (self->count == 1) {
+        audit_stored(request->frontd->audit, request);
+    }
 }
 
 /* Returns the effect of the session's previous request, if that effect has just begun to ask for a
@@ -428,6 +421,7 @@ static void begin(struct request *request, bool is_revocation)
     struct effect *self = request->ud = find_shared(request, link_id);
     if (self != NULL) {
         list_push_back(&self->followers, &request->of_queue);
+        audit_early(self, request);
         request_hold(request);
         return;
     }
@@ -441,7 +435,6 @@ static void begin(struct request *request, bool is_revocation)
     self->is_connecting = true;
     self->connect_until_ms = to_raftd_nodes_ms(frontd->raftd) + EFFECT_CONNECT_MS;
     wheel_timer_init(&self->timer, on_timer, self);
-    wheel_timer_init(&self->audit_timer, on_audit_timer, request);
     WALK_EACH (struct upstream, logd, to_logd_next, frontd->logd) {
         uint32_t number = upstream_node(logd);
         if (number == 0 || bus_next_node(frontd->bus, number - 1) == number) {
@@ -453,9 +446,7 @@ static void begin(struct request *request, bool is_revocation)
             };
         }
     }
-    if (self->count == 1 && request->audit != NULL) {
-        loop_timer_start(frontd->loop, &self->audit_timer, 0);
-    }
+    audit_early(self, request);
     if (ask_leader(self) || step(self)) {
         request_hold(request);
         return;

@@ -1,11 +1,12 @@
-/* audit: see the header. Owns the numbers of lines of this second. Must never write a text of a
- * client without escaping it. */
+/* audit: see the header. Owns the numbers of lines of this second, and the lines of stored changes
+ * that are not written yet. Must never write a text of a client without escaping it. */
 #include "frontd/session/audit.h"
 
 #include "common/base/err.h"
 #include "common/base/line_set.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/bus/bundle.h"
 #include "common/run/log.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -37,10 +38,13 @@ struct audit_log {
     struct hash *writers; /* by name */
     uint64_t lines[LINE_KINDS];
     struct wheel_timer timer; /* ends the second */
+    struct list stored;       /* struct audit: changes whose lines are due, oldest first */
+    struct wheel_timer stored_timer;
 };
 
 /* A change that waits for its outcome. */
 struct audit {
+    struct list of_stored;
     const char *event;
     char *user;
     struct buf text;
@@ -193,6 +197,7 @@ void audit_change(const struct session *session, struct request *request, const 
                   const struct rules_wish *about, const char *detail)
 {
     request->audit = MEM_NEW(struct audit);
+    list_init(&request->audit->of_stored);
     request->audit->event = event;
     request->audit->user = mem_strdup(user_of(session));
     put_line(&request->audit->text, session, about, detail);
@@ -210,12 +215,12 @@ void audit_item(struct request *request, struct span item)
     buf_append_text(&audit->items, STR_ESCAPE(DETAIL_TEXT_SIZE, item));
 }
 
-static void audit_drop(struct request *request)
+static void audit_free(struct audit *audit)
 {
-    mem_free(request->audit->user);
-    buf_release(&request->audit->text);
-    buf_release(&request->audit->items);
-    MEM_FREE(request->audit);
+    mem_free(audit->user);
+    buf_release(&audit->text);
+    buf_release(&audit->items);
+    mem_free(audit);
 }
 
 static void put_prefixed(struct buf *out, const char *prefix, struct span text)
@@ -263,7 +268,8 @@ void audit_ensured(struct request *request, struct span answer)
     }
     if (ok.result != RAILGUN__ENSURE_OK__RESULT__CREATED &&
         ok.result != RAILGUN__ENSURE_OK__RESULT__UPDATED) {
-        audit_drop(request);
+        audit_free(request->audit);
+        request->audit = NULL;
         return;
     }
     VIEW_EACH (diff, diff, ok.diff) {
@@ -290,19 +296,16 @@ void audit_erased(struct request *request, struct span answer)
     }
 }
 
-void audit_outcome(struct audit_log *self, struct request *request)
+/* Write the lines of a change, and free `audit`. */
+static void write_change(struct audit_log *self, struct audit *audit, int error)
 {
-    struct audit *audit = request->audit;
-    if (audit == NULL) {
-        return;
-    }
-    bool may_be_done = request->error == 0 || request->error == ERR_TIMEOUT;
-    const char *event = request->error == 0             ? audit->event
-                        : request->error == ERR_TIMEOUT ? "change with unknown outcome"
-                        : request->error == ERR_DENIED  ? DENIED
-                                                        : "change refused";
-    if (request->error != 0) {
-        buf_printf(&audit->text, " error=%s", err_name(request->error));
+    bool may_be_done = error == 0 || error == ERR_TIMEOUT;
+    const char *event = error == 0             ? audit->event
+                        : error == ERR_TIMEOUT ? "change with unknown outcome"
+                        : error == ERR_DENIED  ? DENIED
+                                               : "change refused";
+    if (error != 0) {
+        buf_printf(&audit->text, " error=%s", err_name(error));
     }
     struct span rest = buf_span(&audit->items);
     do {
@@ -316,7 +319,40 @@ void audit_outcome(struct audit_log *self, struct request *request)
             log_info(event, "%s%s", buf_text(&audit->text), buf_text(&items));
         }
     } while (may_be_done && rest.size != 0);
-    audit_drop(request);
+    audit_free(audit);
+}
+
+static void write_stored(struct audit_log *self)
+{
+    LIST_POP_EACH (struct audit, audit, &self->stored, of_stored) {
+        write_change(self, audit, 0);
+    }
+}
+
+static void stored_fire(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    struct audit_log *self = ud;
+    bus_flush(self->frontd->bus); /* the other daemons work while the lines are written */
+    write_stored(self);
+}
+
+void audit_stored(struct audit_log *self, struct request *request)
+{
+    if (request->audit != NULL) {
+        list_push_back(&self->stored, &request->audit->of_stored);
+        request->audit = NULL;
+        loop_timer_ensure(self->frontd->loop, &self->stored_timer, 0);
+    }
+}
+
+void audit_outcome(struct audit_log *self, struct request *request)
+{
+    write_stored(self); /* this request's line may be among them */
+    if (request->audit != NULL) {
+        write_change(self, request->audit, request->error);
+        request->audit = NULL;
+    }
 }
 
 struct audit_log *audit_log_new(struct frontd *frontd)
@@ -325,6 +361,8 @@ struct audit_log *audit_log_new(struct frontd *frontd)
     self->frontd = frontd;
     self->writers = owner_hash(frontd->owner, NULL);
     owner_timer(frontd->owner, &self->timer, window_fire, self);
+    list_init(&self->stored);
+    owner_timer(frontd->owner, &self->stored_timer, stored_fire, self);
     owner_on_end(frontd->owner, window_end, self);
     return self;
 }

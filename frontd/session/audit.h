@@ -28,6 +28,9 @@ void audit_item(struct request *request, struct span item);
 void audit_ensured(struct request *request, struct span answer);
 /* The request was an Erase with this EraseOk. It is logged with its count and its number. */
 void audit_erased(struct request *request, struct span answer);
+/* The change is stored, and can no longer fail. Log it as soon as the bus has sent what is queued,
+ * and before the line of any later outcome. */
+void audit_stored(struct audit_log *self, struct request *request);
 /* The request has ended: log it, if it was a change. */
 void audit_outcome(struct audit_log *self, struct request *request);
 

@@ -376,6 +376,34 @@ TEST_WITH(client, changes_share_a_confirmation_only_if_its_revision_has_them)
     ck_assert_uint_eq(front->logd.asked_count, 2);
 }
 
+TEST_WITH(client, changes_that_share_a_confirmation_are_logged_before_a_later_change)
+{
+    struct front *front = client->front;
+    begin(client, CLUSTER_LEVEL_SEVEN);
+    front->hold_seen = true;
+    delete_stream(client, 1, "first");
+    delete_stream(client, 2, "second");
+    delete_stream(client, 3, "third");
+    (void) asked(&front->raftd, 2, BUS(CATALOG_DELETE));
+    answer_deletion(&front->raftd, 0);
+    answer_deletion(&front->raftd, 1);
+    front_add_stream(front, "one");
+    answer_deletion(&front->raftd, 2);
+    front_add_stream(front, "two");
+    ck_assert_uint_eq(front_wait_for_log(front, "stream=\"third\""), 1);
+    ck_assert_uint_eq(front_count_in_log(front, "stream=\"first\""), 1);
+    ck_assert_uint_eq(front_count_in_log(front, "stream=\"second\""), 1);
+    answer(&front->logd, 0, BUS(LOG_SEEN), 0);
+    answer(&front->logd, 1, BUS(LOG_SEEN), 0);
+    for (uint64_t corr = 1; corr <= 3; corr++) {
+        expect_deleted(client, corr, 0);
+    }
+    delete_stream(client, 4, "last");
+    answer(&front->raftd, 3, BUS(CATALOG_DELETE), ERR_BAD_REQUEST);
+    ck_assert_uint_eq(front_wait_for_log(front, "stream=\"last\""), 1);
+    ck_assert_uint_eq(front_count_in_log(front, "stream=\"second\""), 1);
+}
+
 TEST_WITH(client, a_change_of_the_catalogue_is_repeated_after_a_later_one_of_another_object)
 {
     struct fake *raftd = &client->front->raftd;
