@@ -7,6 +7,7 @@
 #include <semaphore.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
@@ -19,6 +20,9 @@
 #include "common/store/fs_line.h"
 
 enum { DEFAULT_MAX = 4, BACKGROUND_NICE = 10, GROUP_BYTES = 1024, RETRY_WORKS = 256 };
+
+/* As in ioprio_set(2): one thread, and the lowest level of the class "best effort". */
+enum { IO_OF_THREAD = 1, IO_LOW = 2 << 13 | 7 };
 
 struct workers {
     struct workers_options options;
@@ -151,6 +155,9 @@ static void set_priority(const struct workers_options *options)
     }
     if (options->is_idle) {
         (void) pthread_setschedparam(pthread_self(), SCHED_IDLE, &(struct sched_param){0});
+        /* That policy implies the idle class for the disk, too. A busy disk puts such a read off for
+         * seconds, and the loop would wait as well if it read the same page. */
+        (void) syscall(SYS_ioprio_set, IO_OF_THREAD, 0, IO_LOW);
     }
 }
 

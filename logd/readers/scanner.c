@@ -2,6 +2,7 @@
  * never wait for the thread, except at logd's end. */
 #include "logd/readers/scanner.h"
 
+#include "common/run/threads.h"
 #include "common/run/workers.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"
@@ -15,9 +16,9 @@ enum {
 
 enum order_state {
     ORDER_NEW,
-    ORDER_OPEN, /* it is in the queue */
-    ORDER_DONE, /* it has a result */
-    ORDER_DECLINED,
+    ORDER_OPEN,     /* it is in the queue */
+    ORDER_DONE,     /* it has a result, which is empty if the thread has not searched */
+    ORDER_DECLINED, /* the reader knows that */
 };
 
 struct scan_order {
@@ -142,11 +143,11 @@ static void order_leave_queue(struct scan_order *self)
 }
 
 /* End an open order, and wake its reader. */
-static void order_end(struct scan_order *self, enum order_state state)
+static void order_end(struct scan_order *self)
 {
     INVARIANT(self->state == ORDER_OPEN);
     order_leave_queue(self);
-    self->state = state;
+    self->state = ORDER_DONE;
     self->stream->has_fresh = true;
     logd_mark_dirty(self->stream->logd, self->stream);
 }
@@ -163,7 +164,7 @@ static void start_job(struct scanner *self)
     while (self->job == NULL &&
            (order = LIST_PEEK(&self->queue, struct scan_order, link)) != NULL) {
         if (!plan_job(self, order)) {
-            order_end(order, ORDER_DECLINED);
+            order_end(order);
             continue;
         }
         self->served = order;
@@ -190,7 +191,7 @@ static void on_job_done(void *ud)
     if (order != NULL) {
         order->result = result;
         read_rate_note_scan(order->stream, result.bytes);
-        order_end(order, ORDER_DONE);
+        order_end(order);
     } else {
         scan_result_release(&result);
     }
@@ -206,7 +207,7 @@ static void on_late(struct wheel_timer *timer, void *ud)
     struct scanner *self = ud;
     struct scan_order *order = LIST_PEEK(&self->queue, struct scan_order, link);
     if (order != NULL) {
-        order_end(order, ORDER_DECLINED);
+        order_end(order);
     }
     loop_timer_start(self->logd->loop, timer, self->logd->options.scan_late_ms);
 }
@@ -251,9 +252,11 @@ static bool is_small(const struct stream *stream, uint64_t offset)
     return bytes <= SMALL_BYTES;
 }
 
+/* A pool that gets no thread would run whole jobs in the loop. The pool leaves one thread spare. */
 static bool has_workers(struct scanner *self)
 {
-    if (self->workers == NULL) {
+    LOCAL_BUF(problem);
+    if (self->workers == NULL && threads_are_allowed(2, &problem)) {
         self->workers = workers_new(&(struct workers_options){
             .name = "trace", .count = 1, .is_idle = is_idle(self), .loop = self->logd->loop});
     }
@@ -265,7 +268,8 @@ static bool has_workers(struct scanner *self)
 static void order_open(struct scan_order *self, struct scan_ask ask)
 {
     struct scanner *scanner = self->stream->logd->scanner;
-    if (is_small(self->stream, ask.first) || !has_workers(scanner)) {
+    if (is_small(self->stream, ask.first) || stream_is_evicted(self->stream, ask.first) ||
+        !has_workers(scanner)) {
         self->state = ORDER_DECLINED;
         return;
     }

@@ -31,7 +31,7 @@ struct scan_ask {
 int scanner_search(struct stream *stream, struct scan_ask ask, struct scan_order **order,
                    const struct scan_result **ret_result);
 
-/* Is the order neither declined nor taken yet? Accepts NULL. */
+/* Has scanner_search returned only ERR_AGAIN for this order so far? Accepts NULL. */
 bool scan_order_is_pending(const struct scan_order *self);
 /* Call it before the stream is destroyed. Never waits for the thread. Accepts NULL. */
 void scan_order_destroy(struct scan_order **self);

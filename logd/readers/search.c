@@ -335,6 +335,15 @@ static int scan_records(struct scan *self, struct pick *pick, uint64_t *ret_corr
     return error == ERR_UNSUPPORTED ? scan_pages(self, pick, ret_corrupt_last) : error;
 }
 
+/* A trace that the scanner has declined may have waited long for that, and its next request would
+ * wait again. So the request stays while the loop reads its records in small turns. */
+static bool awaits_turn(const struct scan *self, const struct pick *pick)
+{
+    return self->search->order != NULL && pick->page.count == 0 &&
+           list_is_linked(&self->stream->read_rate_link) &&
+           !stream_is_evicted(self->stream, self->offset);
+}
+
 /* Does the index alone know which records match? */
 static bool can_jump(const struct scan *self)
 {
@@ -458,6 +467,10 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
         *stream->logd->count.scanned += scan.offset - min_u64(begin, scan.offset);
         bool has_found = pick->page.count != 0 || self->matches != 0;
         begin = error == ERR_CORRUPT && self->last_per_key && !has_found ? scan.offset : begin;
+    }
+    if (error == ERR_AGAIN && awaits_turn(&scan, pick)) {
+        *offset = scan.offset;
+        return error;
     }
     if (error != 0 && scan.offset == begin) {
         /* After ERR_AGAIN the key may have a newer record, and this one may be removed. */

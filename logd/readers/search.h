@@ -40,7 +40,7 @@ bool search_is_spent(const struct search *self);
 /* Add the matching records from *offset on to the empty pick, and move *offset behind those that
  * were scanned. Returns 0 if it has moved, even without a match; for a search by time, see peaks.h.
  * Errors: those of read_rate_scan and selection_get. With ERR_CORRUPT, the records from *offset to
- * *ret_corrupt_last are damaged. */
+ * *ret_corrupt_last are damaged. With `sought`, *offset may also move before ERR_AGAIN. */
 int search_run(struct search *self, struct stream *stream, uint64_t *offset, uint32_t records_max,
                uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last);
 

@@ -13,6 +13,7 @@ enum {
     EARNED_BYTES_MAX = 8 << 20,
     TURN_BYTES_MAX = 4 << 20, /* with what streams have earned */
     SAVED_MS = 20,            /* readers may make up for a pause of this length */
+    OWED_MS_MAX = 100,        /* readers wait at most so long for what one scan has read */
 };
 
 struct account {
@@ -104,11 +105,15 @@ static bool has_left(struct read_rate *self)
     return self->left > 0;
 }
 
+/* Does the limit allow a read, and is no other stream before this one? */
+static bool has_turn(struct read_rate *self, const struct stream *stream)
+{
+    return has_left(self) && (list_is_empty(&self->waiting) || self->turn == stream);
+}
+
 static bool may_read(struct read_rate *self, const struct stream *stream)
 {
-    bool is_next = list_is_empty(&self->waiting) || self->turn == stream;
-    bool is_allowed =
-        has_left(self) && is_next && self->turn_bytes < read_limit_burst(&self->limit);
+    bool is_allowed = has_turn(self, stream) && self->turn_bytes < read_limit_burst(&self->limit);
     return is_allowed || self->is_lending || (self->is_page_owed && self->turn == stream) ||
            (account_of(stream)->earned >= EARNED_BYTES_MIN && self->turn_bytes < TURN_BYTES_MAX);
 }
@@ -123,15 +128,11 @@ static void count_page(struct read_rate *self, const struct stream *stream, uint
     read_limit_note_read(&self->limit, bytes - earned);
 }
 
-/* Returns true if the stream may read now. Otherwise its readers are woken in its turn. */
-static bool take_turn(struct read_rate *self, struct stream *stream)
+/* Let the stream's readers be woken in its turn. */
+static void await_turn(struct read_rate *self, struct stream *stream)
 {
-    if (may_read(self, stream)) {
-        return true;
-    }
     *self->slowed += self->left <= 0 && !list_is_linked(&stream->read_rate_link);
     list_push_once(&self->waiting, &stream->read_rate_link);
-    return false;
 }
 
 static int read_older(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
@@ -161,7 +162,8 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     if (!has_writers(self)) {
         return read_older(stream, ask, ret_page, ret_corrupt_last);
     }
-    if (!take_turn(self, stream)) {
+    if (!may_read(self, stream)) {
+        await_turn(self, stream);
         return ERR_AGAIN;
     }
     /* Short pages delay new records less, but only if the cache can keep the rest of their
@@ -194,20 +196,28 @@ int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max,
     return read_rate_read_as(stream, ask, ret_page, ret_corrupt_last);
 }
 
+/* A scan gets nothing of what its stream has earned: a scan reads far more than a page, and the
+ * readers of all streams would have to wait for the difference. */
 uint64_t read_rate_allow_scan(struct stream *stream)
 {
     struct read_rate *self = stream->logd->read_rate;
     if (!has_writers(self)) {
         return UINT64_MAX;
     }
-    return take_turn(self, stream) ? self->limit.bytes_per_ms * SAVED_MS : 0;
+    if (!has_turn(self, stream)) {
+        await_turn(self, stream);
+        return 0;
+    }
+    return self->limit.bytes_per_ms * SAVED_MS;
 }
 
 void read_rate_note_scan(const struct stream *stream, uint64_t bytes)
 {
     struct read_rate *self = stream->logd->read_rate;
     if (has_writers(self)) {
-        count_page(self, stream, bytes);
+        /* The limit may have been far higher when the scan began. */
+        self->left -= (int64_t) min_u64(bytes, self->limit.bytes_per_ms * OWED_MS_MAX);
+        read_limit_note_read(&self->limit, bytes);
     }
 }
 

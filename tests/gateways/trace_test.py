@@ -231,6 +231,8 @@ def test_a_large_stream_is_searched_by_a_thread_that_takes_only_idle_cores(node:
     threads = Path(f"/proc/{node.pid('logd')}/task").iterdir()
     idle = [each for each in threads if has_idle_policy(int(each.name))]
     assert len(idle) == 1
+    disk = subprocess.check_output(["ionice", "-p", idle[0].name], text=True)
+    assert disk.strip() == "best-effort: prio 7"
 
 
 def test_a_trace_shows_only_what_the_user_may_see(node: Node) -> None:

@@ -87,6 +87,17 @@ TEST(new_records_earn_older_ones_only_for_their_own_stream)
     ck_assert_uint_eq(page.count, RECORDS);
 }
 
+TEST(a_scan_of_another_thread_gets_nothing_of_what_its_stream_has_earned)
+{
+    struct node node CLOSED_BY(node_end);
+    begin(&node);
+    struct stream *stream = node_stream(&node, NODE_STREAM);
+    read_rate_note_new(stream, 1 << 20);
+    read_rate_note_scan(stream, read_rate_allow_scan(stream));
+    ck_assert_uint_eq(read_rate_allow_scan(stream), 0);
+    ck_assert_int_eq(read_from(stream, 1), 0);
+}
+
 TEST(readers_leave_a_page_for_the_groups_of_their_stream)
 {
     struct node node CLOSED_BY(node_end);

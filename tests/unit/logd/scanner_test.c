@@ -7,6 +7,7 @@
 #include "common/wire/record_walk.h"
 #include "logd/chunk/chunks.h"
 #include "logd/recovery/seal.h"
+#include "logd/stream/read_rate.h"
 #include "tests/unit/common/packed/sample.h"
 #include "tests/unit/logd/shipping.h"
 
@@ -310,6 +311,22 @@ TEST_WITH(hay, a_search_ends_although_the_idle_thread_never_runs)
     hay->stops = true;
     ck_assert_uint_eq(expect(&hay->node, (struct query){.value = NEEDLE, .records_max = 4}, ALL),
                       END - 1);
+}
+
+TEST_WITH(hay, beside_publishers_the_loop_takes_over_more_than_one_turn_of_a_late_search)
+{
+    struct node *node = &hay->node;
+    struct found found CLOSED_BY(found_release) = {0};
+    struct answer answer CLOSED_BY(answer_clear);
+    node_stop(node); /* forget what the stream has earned */
+    node->options.scan_late_ms = 1;
+    node_start(node);
+    hay->stops = true;
+    read_rate_note_new(node_stream(node, NODE_STREAM), 1);
+    send_query(node, (struct query){.value = "r-3500"}, &answer);
+    (void) take_answer(node, &answer, &found);
+    ck_assert_str_eq(buf_text(&found.offsets), "3500 ");
+    ck_assert_uint_ge(found.searched, 3500);
 }
 
 TEST_WITH(hay, searches_end_without_the_thread_when_their_stream_is_deleted)
