@@ -3,6 +3,7 @@
 #include "frontd/gateway/chains.h"
 
 #include "common/base/backoff.h"
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/rand.h"
 #include "common/wire/client.view.h"
@@ -120,6 +121,19 @@ static void finish(struct chain *self, struct chained *chained, const struct gat
     list_move_all(&self->unsent, &later);
 }
 
+/* Refuse the first Publish, for which a queue had no room, and the next records of the same batch
+ * that need as much room. They were waiting already, so the queue would have refused them, too.
+ * That holds only for a queue: in a full table, a record may still replace another. */
+static void finish_unfitting(struct chain *self, const struct gateway_answer *answer)
+{
+    struct chained *next = LIST_PEEK(&self->unsent, struct chained, link);
+    size_t size = next->lacks_bytes ? next->payload_size : 0;
+    do {
+        finish(self, next, answer);
+        next = LIST_PEEK(&self->unsent, struct chained, link);
+    } while (next != NULL && next->continues_batch && next->payload_size >= size);
+}
+
 static void recover(struct chain *self)
 {
     const struct session *session = self->of->client->session;
@@ -139,7 +153,9 @@ static void recover(struct chain *self)
     /* If the stream ends, the catalogue will soon show what takes its place. */
     if (!is_gone && first->refusal != REFUSAL_WAITS && first->refusal != REFUSAL_GONE) {
         begin_epoch(self);
-        if (answer.error != ERR_WRONG_OFFSET) {
+        if (first->refusal == REFUSAL_OWN_LIMIT && stream_spec_view(stream->spec).queue) {
+            finish_unfitting(self, &answer);
+        } else if (answer.error != ERR_WRONG_OFFSET) {
             finish(self, first, &answer);
         }
         return;
@@ -168,6 +184,7 @@ static void chain_answered(struct gateway_call *call, void *note,
     } else if (chained != NULL) {
         chained->error = answer->error;
         chained->refusal = refusal_of(answer->error, answer->detail);
+        chained->lacks_bytes = cause_is(CAUSE_FULL_OF_BYTES, answer->detail);
         self->has_failure = true;
     }
     if (self->has_failure && list_is_empty(&call->frames)) {

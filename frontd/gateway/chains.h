@@ -18,12 +18,17 @@ struct chained {
     struct uuid stream_id;
     struct span batch;
     uint64_t give_up_ms; /* by the loop's clock; 0: never. It may then be stored, or not */
+    /* These two are for the single records of a batch that was refused with QUOTA. If a full queue
+     * refuses such a record, the batch's next records that need as much room are refused unsent. */
+    bool continues_batch; /* the Publish before this one has the batch's previous record */
+    size_t payload_size;
 
     /* only for chains.c */
     struct list link;
     uint32_t number; /* 0: it was not sent in this epoch */
-    int error;       /* these two: of its last attempt */
+    int error;       /* these three: of its last attempt */
     enum refusal refusal;
+    bool lacks_bytes; /* the stream's limit of bytes has refused it */
 };
 
 /* The error is STREAM_DELETED if the catalogue no longer has that stream, and QUOTA only for the

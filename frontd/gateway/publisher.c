@@ -223,16 +223,18 @@ static void batches_send(struct gateway_publisher *self, struct list *batches)
 }
 
 /* Send each record of a refused batch alone, so that each record gets its own result. */
-static void batch_split(const struct batch *batch)
+static void batch_split(const struct batch *batch, int error)
 {
     struct span items = buf_span(&batch->items);
     struct span records = buf_span(&batch->records);
     struct batch_record record;
     struct item item;
-    while (item_next(&items, &item) && batch_next(&records, &record) == 1) {
+    for (size_t i = 0; item_next(&items, &item) && batch_next(&records, &record) == 1; i++) {
         struct batch *one = batch_new(batch->of, buf_span(&batch->stream), batch->kind);
         one->chained.stream_id = batch->chained.stream_id;
         one->chained.give_up_ms = batch->chained.give_up_ms;
+        one->chained.continues_batch = i != 0 && error == ERR_QUOTA;
+        one->chained.payload_size = record.payload.size;
         pb_append_bytes(&one->records, RECORD_BATCH__RECORDS, record.raw);
         item_append(one, &item);
         batch_ask(one);
@@ -257,7 +259,7 @@ static void batch_answered(struct gateway_call *call, void *note,
     }
     bool may_split = batch->of->chains != NULL ? batch->count > 1 : is_trial(batch);
     if (may_split && may_be_due_to_one(answer->error)) {
-        batch_split(batch);
+        batch_split(batch, answer->error);
     } else {
         results_tell(batch, answer, batch->of->on_results);
     }

@@ -71,6 +71,26 @@ def test_a_burst_is_not_refused_while_a_consumer_has_room(node: Node) -> None:
         assert {type(wire.read()), type(wire.read())} == {Basic.Deliver, Basic.Ack}
 
 
+def test_a_full_queue_refuses_a_burst_with_few_requests(node: Node) -> None:
+    for name, limit in ("x-max-length", 3), ("x-max-length-bytes", 6):
+        with Wire(node) as wire:
+            wire.declare(f"burst-{name}", **{name: limit}, **REFUSES)
+            assert store(node, f"burst-{name}", *range(10, 15)) == [True] * 3 + [False] * 2
+            before = node.metric("publishes_total", "frontd-15")
+            assert store(node, f"burst-{name}", *range(100, 600)) == [False] * 500
+            assert node.metric("publishes_total", "frontd-15") - before < 50
+            assert drain(wire, f"burst-{name}") == ["10", "11", "12"]
+
+
+def test_a_smaller_message_of_a_refused_burst_is_stored(node: Node) -> None:
+    with Wire(node) as wire:
+        wire.declare("gaps", ["aaa"], **{"x-max-length-bytes": 6}, **REFUSES)
+        assert wire.ready("gaps") == 1
+        confirms = store(node, "gaps", "bbbb", "ccccc", "dddd", "ee", "ff", "ggg", "h", "i", "")
+        assert confirms == [False, False, False, True, False, False, True, False, True]
+        assert drain(wire, "gaps") == ["aaa", "ee", "h", ""]
+
+
 def test_the_head_gives_way_at_a_limit_in_bytes(node: Node) -> None:
     with Wire(node) as wire:
         wire.declare("spilled")
