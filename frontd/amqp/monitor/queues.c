@@ -7,6 +7,7 @@
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
 
+#include "frontd/catalog/sorted.h"
 #include "frontd/session/auth.h"
 
 enum { RUN_MAX = 100, LOOKS_MAX = 1000 }; /* in one step */
@@ -36,8 +37,11 @@ static const struct catalog_stream *next_stream(const struct manage_call *call, 
 
 void queues_add_stats(const struct manage_call *call, struct stats *stats)
 {
-    for (const struct catalog_stream *stream = next_stream(call, span_of("")); stream != NULL;
-         stream = next_stream(call, stream->name)) {
+    struct catalog *catalog = manage_catalog(call);
+    struct catalog_places all =
+        catalog_places(catalog, manage_session(call)->namespace_, span_of(""));
+    for (size_t place = all.first; place < all.end; place++) {
+        const struct catalog_stream *stream = catalog_stream_at(catalog, place);
         if (is_shown(call, stream)) {
             stats_add(stats, call->monitor->rates, stream, NULL);
         }
