@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 import kafka_acls_test as acls
 import pika  # type: ignore[import]
+import rights_native
 from gateway_node import PATIENCE, Node, main, wait_for
 from nats_test import token_of
 
@@ -329,6 +330,38 @@ def test_the_bindings_of_a_source_are_those_of_the_whole_list(node: Node) -> Non
         assert len(found) == count
     assert api("bindings/from/e/amq.direct/q/b/1") in everything
     api("bindings/from/e/amq.direct/q/b/2", 404)
+
+
+def test_a_source_lists_bindings_that_amqp_cannot_use(_: Node) -> None:
+    with Node("--amqp-port", "0") as node:
+        api, link = Caller(node), rights_native.Link(node, "")
+        api("PUT queues/%2F/jobs", 201, {})
+        api("POST bindings/%2F/e/amq.topic/q/jobs", 201, routing_key="a")
+        for kind, name in ("exchange", "native"), ("stream", "_amqp.other"):
+            named = {"kind": kind.upper(), "name": name}
+            answer = link.ask("ensure", named | {kind: {"bindings": "amq.topic #"}})
+            assert "ensure_ok" in str(answer), answer
+            found = api("exchanges/%2F/amq.topic/bindings/source")
+            assert found == [each for each in api("bindings") if each["source"] == "amq.topic"]
+            assert {each["destination"] for each in found} == {"jobs", name}
+            if kind == "exchange":
+                assert api(f"bindings/%2F/e/amq.topic/e/{name}") == found[1:]
+            assert link.may("delete", named)
+
+
+def test_a_source_lists_more_destinations_than_are_sorted_at_once(_: Node) -> None:
+    wanted = [f"e{n:04}" for n in range(2001)]
+    with Node("--amqp-port", "0") as node:
+        api = Caller(node)
+        get(node, "POST definitions/%2F", body={
+            "exchanges": [{"name": name, "type": "direct", "durable": True} for name in wanted],
+            "bindings": [{"source": source, "destination": name, "destination_type": "exchange",
+                          "routing_key": "k"}
+                         for name in wanted for source in ("amq.direct", "amq.topic")]})
+        for count in 2001, 2000, 1999:
+            found = api("exchanges/%2F/amq.direct/bindings/source")
+            assert [each["destination"] for each in found] == wanted[:count]
+            api(f"DELETE exchanges/%2F/{wanted[count - 1]}", 204)
 
 
 def test_definitions_go_out_and_come_back(node: Node) -> None:

@@ -109,12 +109,13 @@ static int compare_bound(const void *a, const void *b)
 static bool choose_destinations(struct manage_call *call)
 {
     struct span source = exchanges_param(call, "SOURCE");
-    if (source.size == 0) {
+    struct amqp_routes *routes = amqp_shared_of(call->web->frontd).routes;
+    if (source.size == 0 || !amqp_routes_know_all(routes)) {
         return false;
     }
     struct amqp_bound *all = MEM_NEW_ARRAY(CHOSEN_MAX, struct amqp_bound);
-    size_t count = amqp_routes_bound(amqp_shared_of(call->web->frontd).routes,
-                                     manage_session(call)->namespace_, source, all, CHOSEN_MAX);
+    size_t count =
+        amqp_routes_bound(routes, manage_session(call)->namespace_, source, all, CHOSEN_MAX);
     bool has_all = count < CHOSEN_MAX;
     sort_items(all, count, sizeof(all[0]), compare_bound);
     for (size_t i = 0; has_all && i < count; i++) {
@@ -196,14 +197,17 @@ static void put_candidates(const struct manage_call *call, const struct destinat
                            struct buf *out)
 {
     struct span source = exchanges_param(call, "SOURCE");
+    struct amqp_routes *routes = amqp_shared_of(call->web->frontd).routes;
     if (!destination->is_seen || destination->lines == NULL) {
         return;
     }
-    if (source.data == NULL) {
+    if (put_plain_line(call, destination->lines, out)) {
+        return;
+    }
+    if (source.data != NULL && amqp_routes_know_all(routes)) {
+        amqp_routes_put_lines_from(routes, destination->bound, source, SIZE_MAX, out);
+    } else {
         buf_append(out, line_set_text(destination->lines));
-    } else if (!put_plain_line(call, destination->lines, out)) {
-        amqp_routes_put_lines_from(amqp_shared_of(call->web->frontd).routes, destination->bound,
-                                   source, SIZE_MAX, out);
     }
 }
 

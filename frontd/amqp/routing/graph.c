@@ -210,6 +210,15 @@ static struct amqp_target target_of(const struct catalog_stream *stream)
     };
 }
 
+/* Note whether a stream or an exchange has bindings that the graph leaves out. */
+static void note_stray(struct amqp_graph *self, const void *object, bool is_stray)
+{
+    (void) hash64_remove(self->strays, (uintptr_t) object); /* it may not be there */
+    if (is_stray) {
+        (void) hash64_put(self->strays, (uintptr_t) object, self); /* the key is new */
+    }
+}
+
 static void on_settings(void *ud, const struct catalog_stream *stream)
 {
     const struct amqp_graph *self = ud;
@@ -231,6 +240,8 @@ static void on_stream(void *ud, const struct catalog_stream *stream, bool has_co
         mem_free(end);
     }
     bool is_servers = amqp_name_is_servers(stream->name) || spec.timers_of.size != 0;
+    note_stray(self, stream,
+               has_come && (is_relay || is_servers) && line_set_size(stream->bindings) != 0);
     if (has_come && (is_relay || !is_servers)) {
         end = MEM_NEW(struct amqp_end);
         end->target = target_of(stream);
@@ -246,12 +257,13 @@ static void on_exchange(void *ud, const struct catalog_exchange *stored, bool ha
     LOCAL_BUF(native);
     struct amqp_graph *self = ud;
     struct amqp_declared exchange;
-    if (!amqp_exchange_read(stored->name, stored->spec, &room, &exchange)) {
-        return;
+    if (amqp_exchange_read(stored->name, stored->spec, &room, &exchange)) {
+        amqp_name_encode(&native, exchange.name);
     }
-    amqp_name_encode(&native, exchange.name);
-    if (!span_equal(buf_span(&native), stored->name)) {
-        return; /* for clients, its name means another exchange */
+    /* It is a native exchange, or for clients its name means another exchange. */
+    if (native.size == 0 || !span_equal(buf_span(&native), stored->name)) {
+        note_stray(self, stored, has_come && line_set_size(stored->bindings) != 0);
+        return;
     }
     struct amqp_hub *hub = hub_ensure(self, stored->namespace_, exchange.name);
     if (has_come) {
@@ -286,11 +298,13 @@ static void on_bindings(void *ud, const struct catalog_stream *stream,
 {
     struct amqp_graph *self = ud;
     struct amqp_end *end = amqp_graph_end(self, (struct amqp_bound){stream, exchange});
-    if (end != NULL) {
-        links_remove_lines(self, end, change->removed);
-        links_add(self, end, stream != NULL ? stream->namespace_ : exchange->namespace_,
-                  change->added);
+    if (end == NULL) {
+        note_stray(self, stream != NULL ? (const void *) stream : exchange,
+                   line_set_size(stream != NULL ? stream->bindings : exchange->bindings) != 0);
+        return;
     }
+    links_remove_lines(self, end, change->removed);
+    links_add(self, end, stream != NULL ? stream->namespace_ : exchange->namespace_, change->added);
 }
 
 static void take_all(struct amqp_graph *self, bool have_come)
@@ -319,6 +333,7 @@ struct amqp_graph *amqp_graph_new(struct catalog *catalog, struct owner *owner)
     self->hubs = owner_hash(owner, NULL);
     self->unused = owner_hash(owner, NULL);
     self->links = owner_hash(owner, NULL);
+    self->strays = owner_hash64(owner, NULL);
     owner_buf(owner, &self->path);
     owner_on_end(owner, graph_end, self);
     take_all(self, true);

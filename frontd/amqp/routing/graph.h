@@ -55,6 +55,7 @@ struct amqp_graph {
     struct hash *hubs;      /* by path */
     struct hash *unused;    /* some of them: see amqp_routes_walk_unused */
     struct hash *links;     /* by identity: the first of the equal ones */
+    struct hash64 *strays;  /* a set of addresses: see amqp_routes_know_all */
     struct buf path;        /* only for graph.c */
 };
 

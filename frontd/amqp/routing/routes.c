@@ -71,6 +71,11 @@ static struct amqp_hub *hub_of(struct amqp_end *end)
     return end->target.stream == NULL ? (struct amqp_hub *) end : NULL;
 }
 
+bool amqp_routes_know_all(const struct amqp_routes *self)
+{
+    return hash64_count(self->graph->strays) == 0;
+}
+
 size_t amqp_routes_bound(struct amqp_routes *self, struct span namespace_, struct span exchange,
                          struct amqp_bound *ret_bound, size_t max)
 {

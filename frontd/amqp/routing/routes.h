@@ -45,6 +45,9 @@ struct amqp_bound {
     const struct catalog_stream *stream;
     const struct catalog_exchange *exchange;
 };
+/* Do the next three functions know all stored bindings? They leave out those of a stream or an
+ * exchange that AMQP cannot use. Only a native client can store such bindings. */
+bool amqp_routes_know_all(const struct amqp_routes *self);
 /* Find up to `max` destinations of the bindings from an exchange. Returns their number. */
 size_t amqp_routes_bound(struct amqp_routes *self, struct span namespace_, struct span exchange,
                          struct amqp_bound *ret_bound, size_t max);
