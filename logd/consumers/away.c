@@ -476,6 +476,7 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
     struct group_return said = said_of(comeback, member->away.unsure_end);
     said.is_transactional = is_transactional;
     uint64_t acked = member->share.acked;
+    uint64_t cursor = group_cursor(hosted->group);
     groups_tick(self, hosted);
     absence_end(member);
     group_blame(hosted->group, (struct span){0}, span_of(member->name));
@@ -483,6 +484,10 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
         group_return(hosted->group, &member->share, &said) && may_go_on(member, comeback);
     group_blame(hosted->group, (struct span){0}, (struct span){0});
     said_release(&said);
+    if (group_cursor(hosted->group) != cursor) {
+        /* The log lacks these deliveries. They may have been made under an earlier filter. */
+        finished_replace_group(self, group_replicated(hosted->group)->id);
+    }
     stall_note_acked(hosted, member->share.acked - acked);
     member->comes_back = false;
     member->knows_handover = false;

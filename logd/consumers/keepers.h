@@ -62,7 +62,8 @@ void keepers_release(struct keepers *self);
 
 /* The group's state has changed, or a new configuration for the group waits. */
 void keepers_note(struct keepers *self, uint64_t group_id);
-/* The group is new or gone, has got a position, or has another configuration. */
+/* The group is new or gone, has got a position, or has another configuration. Or a returning
+ * consumer has named deliveries of an earlier leader. */
 void keepers_replace(struct keepers *self, uint64_t group_id);
 /* Bring the noted keepers up to date. Call it before reading any fact. */
 void keepers_update(struct keepers *self);
