@@ -97,23 +97,25 @@ static uint64_t reserve_of(const struct logd *logd)
            journal->file_bytes;
 }
 
-/* Of the streams with such records, take the one whose last turn is longest ago. */
-static void begin_file(struct recaller *self, bool mends)
+static uint64_t find_first(struct stream *stream, bool mends)
+{
+    return mends ? find_damaged(stream) : find_evicted(stream);
+}
+
+/* Of the streams with such records, *next becomes the one whose last turn is longest ago. */
+static void choose(struct stream **next, struct stream *stream, bool mends)
+{
+    uint64_t limit_ms =
+        *next != NULL ? (*next)->ship.recall_after_ms : loop_now_ms(stream->logd->loop);
+    if (stream->ship.recall_after_ms <= limit_ms && find_first(stream, mends) != 0) {
+        *next = stream;
+    }
+}
+
+static void begin_file(struct recaller *self, struct stream *next, bool mends)
 {
     struct logd *logd = self->logd;
-    uint64_t (*find)(struct stream *) = mends ? find_damaged : find_evicted;
-    uint64_t now_ms = loop_now_ms(logd->loop);
-    struct stream *next = NULL;
-    STREAM_EACH_WHILE (logd, stream, self->stream == NULL && !logd->draining) {
-        if (!is_wanted(stream)) {
-            stream->ship.local_below = 0;
-        } else if (stream->ship.recall_after_ms <=
-                       (next != NULL ? next->ship.recall_after_ms : now_ms) &&
-                   find(stream) != 0) {
-            next = stream;
-        }
-    }
-    if (next == NULL) {
+    if (next == NULL || self->stream != NULL) {
         return;
     }
     /* A mend takes the place of the damaged file, so it needs room only for a moment. */
@@ -128,8 +130,8 @@ static void begin_file(struct recaller *self, bool mends)
                               .job = job_new(logd->chunks, reserve_of(logd)),
                               .mends = mends,
                               .bytes_max = min_u64(room, FILE_BYTES),
-                              .moved_ms = now_ms};
-    self->first = self->offset = find(next);
+                              .moved_ms = loop_now_ms(logd->loop)};
+    self->first = self->offset = find_first(next, mends);
     next->holds++;
     job_begin_stream(self->job, &next->id, next->spec.table);
     loop_wake(logd->loop);
@@ -138,9 +140,20 @@ static void begin_file(struct recaller *self, bool mends)
 void recaller_look(struct recaller *self)
 {
     bool mends = !self->mends; /* the two kinds take turns */
+    struct stream *first = NULL;
+    struct stream *second = NULL;
+    STREAM_EACH_WHILE (self->logd, stream, self->stream == NULL && !self->logd->draining) {
+        /* Nearly all streams fail the first test, which reads little of their memory. */
+        if ((stream->ship.damaged != NULL || trim_goes_last(stream)) && is_wanted(stream)) {
+            choose(&first, stream, mends);
+            choose(&second, stream, !mends);
+        } else {
+            stream->ship.local_below = 0;
+        }
+    }
     self->lacks_room = false;
-    begin_file(self, mends);
-    begin_file(self, !mends);
+    begin_file(self, first, mends);
+    begin_file(self, second, !mends);
 }
 
 bool recaller_lacks_room(const struct recaller *self)
