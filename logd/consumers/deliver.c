@@ -441,11 +441,13 @@ void groups_catch_up(struct groups *self, struct hosted *hosted)
     }
 }
 
-void groups_before_trim(struct groups *self)
+void groups_before_trim(struct groups *self, uint64_t first_offset)
 {
     if (self->agenda.sleepers != NULL) {
         LIST_EACH (struct hosted, hosted, &self->active, active) {
-            groups_catch_up(self, hosted);
+            if (group_floor(hosted->group) + 1 < first_offset) {
+                groups_catch_up(self, hosted);
+            }
         }
     }
     (void) groups_propose_changes(self); /* after an error, a gap may be reported too large */

@@ -43,8 +43,9 @@ uint64_t groups_next_rank(struct groups *self, uint64_t group_id);
  * *ret_index to the entry to wait for. */
 int groups_commit_position(struct groups *self, struct span position, uint64_t *ret_index);
 
-/* Call it before a trim is proposed: acknowledged or unwanted records must not count as a gap. */
-void groups_before_trim(struct groups *self);
+/* Call it before a trim to `first_offset` is proposed: acknowledged or unwanted records must not
+ * count as a gap. */
+void groups_before_trim(struct groups *self, uint64_t first_offset);
 /* A limit is about to trim the records below `first_offset`: announce the unacknowledged ones. */
 void groups_tell_outdated(struct groups *self, uint64_t first_offset);
 /* The records below `first_offset` were trimmed: skip what was pending there. */

@@ -305,6 +305,16 @@ static bool waits_for_readers(struct groups *self)
     return groups_readers_first(self, lowest) != UINT64_MAX;
 }
 
+/* Does only its filter decide whether the group may go past its next new records? */
+static bool may_leave_out(const struct groups *self, struct hosted *hosted)
+{
+    const struct group_state *state = group_replicated(hosted->group);
+    return state->filter != NULL && !state->limits.scans && !state->limits.is_exclusive &&
+           !group_is_paused(hosted->group) && hosted->configs == 0 &&
+           group_cursor(hosted->group) >= stream_first_offset(self->stream) &&
+           groups_why_closed(self, hosted, span_of("")) == NULL;
+}
+
 bool groups_apply_filters(struct groups *self, bool is_to_end)
 {
     if (self->is_settling || logd_lacks_change(self->stream)) {
@@ -323,12 +333,19 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
         }
         must_look_again |= hosted->is_in_memory; /* retention is not told of its progress or end */
         last = max_u64(last, state->floor);
-        if (state->filter != NULL && !state->limits.scans && !state->limits.is_exclusive &&
-            !group_is_paused(hosted->group) && hosted->configs == 0 &&
-            first >= stream_first_offset(self->stream) &&
-            groups_why_closed(self, hosted, span_of("")) == NULL) {
+        if (!may_leave_out(self, hosted)) {
+            continue;
+        }
+        if (hosted->item.state != AGENDA_SLEEPS) {
             wants[count++] = (struct want){hosted, state->filter, first};
             at = min_u64(at, first);
+        } else if (first < stream_stable_offset(self->stream)) {
+            /* The agenda has compared the keys, and moves the group some seconds later. That is too
+             * late if only a trim makes room. */
+            must_look_again = true;
+            if (self->finished.judging == NULL) {
+                groups_catch_up(self, hosted);
+            }
         }
     }
     last = min_u64(last, stream_stable_offset(self->stream) - 1);

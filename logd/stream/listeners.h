@@ -65,7 +65,7 @@ struct stream_listeners {
     struct groups *(*groups_new)(struct stream *stream);
     void (*groups_destroy)(struct groups **self);
     int (*groups_apply)(struct groups *self, uint8_t kind, uint64_t index, struct span payload);
-    void (*groups_before_trim)(struct groups *self);
+    void (*groups_before_trim)(struct groups *self, uint64_t first_offset);
     void (*groups_tell_outdated)(struct groups *self, uint64_t first_offset);
     void (*groups_trim)(struct groups *self, uint64_t first_offset, bool is_purge);
     void (*groups_tell_withdrawn)(struct groups *self, const struct offset_set *offsets);

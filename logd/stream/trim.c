@@ -21,7 +21,7 @@ int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint
         return error;
     }
     if (stream->groups != NULL) {
-        stream->logd->listeners->groups_before_trim(stream->groups);
+        stream->logd->listeners->groups_before_trim(stream->groups, trim->first_offset);
     }
     VIEW_WRITE(&entry, entry_trim, WITH(first_offset, trim->first_offset),
                .forget_ids = trim->forget_ids, .purge = trim->purge, .skips = trim->skips,

@@ -131,7 +131,7 @@ TEST(removed_records_that_nobody_wanted_are_no_gap)
 {
     begin_beside_idle_groups("none");
     publish(10);
-    groups_before_trim(fake.stream.groups);
+    groups_before_trim(fake.stream.groups, fake.stream.next);
     fake_restart(fake.log_count);
     fake.stream.first = fake.stream.next;
     groups_trim(fake.stream.groups, fake.stream.first, false);
@@ -145,7 +145,7 @@ TEST(records_that_were_acknowledged_just_before_their_removal_are_no_gap)
     (void) talk_expect_deliver(&talk_front, CONSUMER, 1, 10);
     talk_ack(&talk_front, CONSUMER, 1, 10, false);
     (void) talk_expect_reply(0);
-    groups_before_trim(fake.stream.groups);
+    groups_before_trim(fake.stream.groups, fake.stream.next);
     fake_restart(fake.log_count);
     fake.stream.first = fake.stream.next;
     groups_trim(fake.stream.groups, fake.stream.first, false);

@@ -67,6 +67,108 @@ TEST(records_that_a_sleeping_group_has_passed_are_not_judged_again)
     ck_assert_uint_eq(stream()->groups->finished.judging->unjudged.total, 1);
 }
 
+/* Attach consumer 1 of group 1, as one that may return. */
+static void attach_returning(const char *filter, const struct comeback_view *comeback)
+{
+    LOCAL_BUF(spec);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&spec, group_spec, .filter = span_of(filter));
+    VIEW_WRITE(&meta, log_attach, .consumer = 1, .group_id = 1, .group = span_of("g"),
+               WITH(spec, buf_span(&spec)), .credit_messages = 100, .credit_bytes = 1 << 20,
+               .takes_skips = true, .return_ms = 60000, .comeback_view = comeback);
+    uint64_t ticket =
+        rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, RIG_STREAM, buf_span(&meta), NULL);
+    rig_settle();
+    talk_expect(ticket, 0);
+}
+
+TEST(a_job_stays_for_a_consumer_that_returns_with_it_after_a_change_of_leader_and_filter)
+{
+    LOCAL_BUF(spec);
+    LOCAL_BUF(comeback);
+    STREAM(QUEUE);
+    attach_returning("#", NULL);
+    JOIN(2);
+    (void) talk_publish(leader(), 1, 1, 0);
+    rig_settle();
+    uint64_t token =
+        member_of(group_member_next(groups_find(stream()->groups, 1)->group, NULL))->token;
+    (void) talk_publish(leader(), 2, 1, 0);
+    rig_commit(RIG_STREAM, rig_open_count(RIG_STREAM));
+    elect(1); /* the log has record 2, but not its delivery */
+    VIEW_WRITE(&spec, group_spec, .filter = span_of("other"));
+    (void) groups_configure(stream()->groups, 1, span_of("g"), buf_span(&spec), 9);
+    rig_settle();
+    JOIN(2);
+    VIEW_WRITE(&comeback, comeback, .token = token,
+               WITH_MESSAGE(held, offset_range, .first = 2, .last = 2),
+               WITH_MESSAGE(done, offset_range, .first = 1, .last = 1));
+    struct comeback_view said = comeback_view(buf_span(&comeback));
+    attach_returning("other", &said);
+    ack(2, 1, 2);
+    ck_assert_uint_eq(removal_kept(stream(), 2, 3), 1);
+    ack(1, 2, 2);
+    ck_assert_uint_eq(removal_kept(stream(), 1, 3), 0);
+}
+
+static uint64_t cursor_of(uint64_t group_id)
+{
+    return group_cursor(groups_find(stream()->groups, group_id)->group);
+}
+
+/* Log the positions of the groups without the usual delay, and trim as far as they allow. */
+static void trim_now(void)
+{
+    ck_assert_int_eq(groups_propose_changes(stream()->groups), 0);
+    rig_settle();
+    retention_look(stream());
+    rig_settle();
+}
+
+TEST(retention_lets_groups_sleep_while_finished_records_go_anyway)
+{
+    STREAM(INTEREST);
+    join_many();
+    put("a.1 a.2");
+    ack(1, 1, 1);
+    ck_assert_uint_eq(removal_kept(stream(), 1, UINT64_MAX), 1);
+    uint64_t cursor = cursor_of(40);
+    retention_look(stream());
+    ck_assert_uint_eq(cursor_of(40), cursor);
+    stream()->groups->agenda.all_at_ms = 0; /* the sleep ends */
+    rig_settle();
+    trim_now();
+    ck_assert_uint_eq(stream()->first_offset, 2);
+}
+
+TEST(sleeping_groups_do_not_delay_a_trim_that_makes_room)
+{
+    STREAM(.retention = RAILGUN__STREAM_SPEC__RETENTION__ACKED);
+    join_many();
+    put("a.1 a.2");
+    ack(1, 1, 1);
+    retention_look(stream()); /* moves the groups */
+    trim_now();
+    ck_assert_uint_eq(stream()->first_offset, 2);
+}
+
+TEST(a_trim_moves_only_the_sleeping_groups_that_it_reaches)
+{
+    STREAM(.max_records = 100);
+    put("x x");
+    join_many();
+    put("x x");
+    uint64_t cursor = cursor_of(40);
+    (void) talk_purge(leader(), 3);
+    ck_assert_uint_eq(cursor_of(40), cursor);
+    rig_settle();
+    (void) talk_purge(leader(), 4);
+    ck_assert_uint_eq(cursor_of(40), 5);
+    rig_settle();
+    ck_assert_uint_eq(stream()->first_offset, 4);
+    ck_assert_uint_eq(group_replicated(groups_find(stream()->groups, 40)->group)->gap_records, 0);
+}
+
 /* --- a model --- */
 
 enum { GROUPS = 24, STEPS = 500, OFFSETS = STEPS + 2 };
