@@ -283,11 +283,20 @@ static int page_deliver_whole(struct groups *self, struct hosted *hosted, struct
     return error;
 }
 
+/* Does a page of replayed dead letters go on after a gap? Scattered letters then share a page. */
+static bool page_is_scattered(struct group *group, const struct group_page *page)
+{
+    uint64_t last = page->first + page->records_max - 1;
+    return page->is_again && group_replicated(group)->dead.reopened.count > 1 &&
+           group_skip_end(group, page, last) != last;
+}
+
 /* A removed record right before the page counts, too: `skips` tells the client to expect gaps. */
 static bool page_has_gaps(struct groups *self, struct hosted *hosted, const struct group_page *page)
 {
     struct range removed;
     return group_replicated(hosted->group)->limits.has_gaps ||
+           (member_of(page->member)->takes_skips && page_is_scattered(hosted->group, page)) ||
            (member_of(page->member)->takes_skips &&
             offset_set_find_from(removal_hidden(self->stream), page->first - 1, &removed) &&
             removed.first < page->first + page->records_max);

@@ -487,7 +487,8 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
         page.first = again.first;
         page.last = self->requeued.serial != 0 ? again.last : page.last; /* offsets say nothing */
         backlog = ranges_total(page.among != NULL ? page.among : self->ready);
-        count = group_has_gaps(self) ? backlog : range_length(again.first, again.last);
+        bool may_skip = group_has_gaps(self) || self->state.dead.reopened.count > 1;
+        count = may_skip ? backlog : range_length(again.first, again.last);
         suspects_plan(self, &page, &count);
         count = min_u64(count - 1, page.last - page.first) + 1;
     } else {
