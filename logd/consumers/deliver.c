@@ -283,11 +283,14 @@ static int page_deliver_whole(struct groups *self, struct hosted *hosted, struct
     return error;
 }
 
-/* Does a page of replayed dead letters go on after a gap? Scattered letters then share a page. */
+/* Does the page begin with a replayed dead letter, and go on after a gap? Scattered letters then
+ * share a page. Pages that begin with another message keep the order of the due times. */
 static bool page_is_scattered(struct group *group, const struct group_page *page)
 {
     uint64_t last = page->first + page->records_max - 1;
+    uint64_t until;
     return page->is_again && group_replicated(group)->dead.reopened.count > 1 &&
+           group_is_reopened(group, page->first, page->first, &until) &&
            group_skip_end(group, page, last) != last;
 }
 

@@ -440,6 +440,76 @@ TEST(a_replay_reads_the_copy_of_a_removed_record)
     expect_delivered("1 3 4");
 }
 
+/* Of 10 messages, make 2, 4, 5 and 9 dead letters, acknowledge the others, and replay. */
+static void replay_scattered(unsigned kind, bool removes)
+{
+    publish(10);
+    attach_with(kind, (struct group_spec_view){0}, 0);
+    expect_delivered("1 2 3 4 5 6 7 8 9 10");
+    for (uint64_t at = 1; at <= 10; at++) {
+        bool dies = at == 2 || at == 4 || at == 5 || at == 9;
+        (void) await(dies ? talk_nack(0, CONSUMER, at, at, 0, true) : talk_ack(0, CONSUMER, at, at),
+                     0);
+    }
+    if (removes) {
+        (void) remove_range(4, 4);
+        (void) await(talk_purge(0, 3), 0);
+    }
+    (void) await(talk_dead_letters(0, TALK_GROUP, RAILGUN__DEAD_LETTERS__OP__REPLAY), 0);
+    rig_settle();
+}
+
+static void expect_scattered(size_t frames_with_skips)
+{
+    ck_assert_uint_eq(rig.frames_with_skips, frames_with_skips);
+    ck_assert_uint_eq(rig.delivery_count, 3);
+    for (size_t i = 0; i < rig.delivery_count; i++) {
+        ck_assert_uint_eq(rig.deliveries[i].attempt, 2);
+    }
+    expect_delivered("2 4 5 9");
+    ck_assert_uint_eq(group_info().in_flight, 4);
+    (void) await(talk_ack(0, CONSUMER, 2, 9), 0);
+    ck_assert_uint_eq(group_info().floor, 10);
+    ck_assert_uint_eq(group_info().dead, 0);
+}
+
+TEST(scattered_replayed_letters_share_a_page)
+{
+    replay_scattered(SHARED, false);
+    expect_scattered(1);
+}
+
+TEST(scattered_replayed_letters_share_a_page_in_strict_order)
+{
+    replay_scattered(STRICT, false);
+    expect_scattered(1);
+}
+
+TEST(scattered_replayed_letters_share_a_page_with_copies_of_lost_records)
+{
+    replay_scattered(SHARED, true);
+    expect_scattered(1);
+}
+
+TEST(scattered_replayed_letters_come_in_whole_pages_to_a_member_without_skips)
+{
+    replay_scattered(WITHOUT_SKIPS, false);
+    expect_scattered(0);
+}
+
+TEST(other_retries_keep_their_order_beside_scattered_replayed_letters)
+{
+    replay_scattered(SHARED, false);
+    publish(3);
+    expect_delivered("2 4 5 9 11 12 13");
+    (void) await(talk_nack(0, CONSUMER, 11, 11, 1000, false), 0);
+    (void) await(talk_nack(0, CONSUMER, 12, 12, 3000, false), 0);
+    (void) await(talk_nack(0, CONSUMER, 13, 13, 2000, false), 0);
+    rig_wait_ms(4000);
+    expect_delivered("11 13 12");
+    ck_assert_uint_eq(rig.frames_with_skips, 1);
+}
+
 TEST(a_dead_letter_has_nothing_that_would_remove_records)
 {
     LOCAL_BUF(extras);

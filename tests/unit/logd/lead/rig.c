@@ -382,6 +382,16 @@ static void handle_calls(void)
     }
 }
 
+static uint64_t attempt_of(struct span deliver, uint64_t offset)
+{
+    VIEW_EACH (redelivered, again, deliver_view(deliver).redelivered) {
+        if (again.first <= offset && offset <= again.last) {
+            return again.attempt;
+        }
+    }
+    return 1;
+}
+
 int bus_event(struct bus_link *link, const struct bus_outgoing *out)
 {
     if (out->type == RAILGUN__BUS_TYPE__BUS_LOG_DELIVER) {
@@ -394,8 +404,9 @@ int bus_event(struct bus_link *link, const struct bus_outgoing *out)
         }
         rig.frames_with_skips += head.skips.size != 0;
         for (struct hot_range run; hot_runs_next(&runs, &run);) {
-            rig.deliveries[rig.delivery_count++] = (struct rig_delivery){
-                (unsigned) (link - rig.link), out->subject, run.first, run.last};
+            rig.deliveries[rig.delivery_count++] =
+                (struct rig_delivery){(unsigned) (link - rig.link), out->subject, run.first,
+                                      run.last, attempt_of(out->meta, run.first)};
         }
     } else if (out->type == RAILGUN__BUS_TYPE__BUS_LOG_EVENT &&
                group_event_view(out->meta).is_withdrawn) {

@@ -72,6 +72,7 @@ struct rig_delivery {
     uint64_t consumer;
     uint64_t first;
     uint64_t last;
+    uint64_t attempt; /* of the first message */
 };
 
 struct rig {
