@@ -47,7 +47,7 @@ static const struct conf_key logd_keys[] = {
     KEY("journal.queue_size", CONF_SIZE, options.journal.queue_bytes_max, "64M", MIB(1), MIB(1024),
         "Data accepted from publishers and not yet on disk. Beyond it publishers wait."),
     KEY("journal.round_size", CONF_SIZE, options.journal.round_bytes_max, "4M", 64 << 10, MIB(64),
-        "Most data in one write, and so in one sync."),
+        "Most data that share one sync."),
     KEY("journal.reserve", CONF_SIZE, options.journal.reserve_bytes, "64M", MIB(1), MIB(1024),
         "Disk space held back for acknowledgements and deletions when the disk is full."),
     KEY("journal.disk_free", CONF_SIZE, options.journal.disk_free_min, "16M", 0, MIB(1 << 20),

@@ -82,7 +82,7 @@ struct journal_options {
     uint64_t file_bytes; /* 1 MiB to 1 GiB, default (0) 64 MiB; a frame takes at most half a file */
     /* size of all entries that are appended but not durable yet; default (0) 64 MiB */
     uint64_t queue_bytes_max;
-    uint64_t round_bytes_max; /* size of one write; default (0) 4 MiB */
+    uint64_t round_bytes_max; /* bytes that share one sync; default (0) 4 MiB */
     /* disk space for control entries when the disk is full; default (0) 64 MiB */
     uint64_t reserve_bytes;
     /* data entries (count > 0) get ERR_STORAGE_FULL if less disk space than this is free */

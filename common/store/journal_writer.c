@@ -4,7 +4,7 @@
  * round has these steps, in this order:
  *
  *   1 place   each entry gets its position; headers go to an arena, payloads are listed, not copied
- *   2 write   one pwritev (more only when the list is too long)
+ *   2 write   one pwritev; a large round has several, and the disk begins with each at once
  *   3 sync    fdatasync: from here on the round is durable
  *   4 done    durable_upto advances, then the owner is told
  *
@@ -26,6 +26,8 @@
 /* After a large round, the owner's thread leaves so many to the writer, as after a slow sync. It
  * has the next batches to check meanwhile. */
 enum { BULK_ROUNDS = 8 };
+/* The disk writes one piece of a round while the next piece is copied into the page cache. */
+enum { PIECE_BYTES = 256 << 10 };
 
 void journal_writer_init(struct journal_writer *self)
 {
@@ -205,11 +207,17 @@ static bool writer_fits(const struct journal_writer *self, uint64_t size)
 static void writer_make_room(struct journal *journal)
 {
     struct journal_writer *self = &journal->writer;
-    if (self->part_count + 3 > JOURNAL_PARTS_MAX ||
-        self->arena_used + JOURNAL_FRAME_BYTES + JOURNAL_COPY_MAX + JOURNAL_ALIGN >
-            JOURNAL_ARENA_BYTES ||
-        self->gathered >= journal->round_bytes_max) {
-        writer_flush(journal);
+    uint64_t size = self->gathered;
+    if (size < PIECE_BYTES && self->part_count + 3 <= JOURNAL_PARTS_MAX &&
+        self->arena_used + JOURNAL_FRAME_BYTES + JOURNAL_COPY_MAX + JOURNAL_ALIGN <=
+            JOURNAL_ARENA_BYTES) {
+        return;
+    }
+    writer_flush(journal);
+    if (!atomic_load(&journal->is_poisoned) &&
+        fs_start_writeback(self->file.fd, self->end - size, size) != 0) {
+        atomic_store(&journal->system_errno, errno);
+        journal_poison(journal);
     }
 }
 
