@@ -1,7 +1,7 @@
 /* bare_limits: measures what no server can beat on this machine: a sync, a round trip over TCP, a
- * round trip on which the first process asks a second one over ZeroMQ, as frontd asks logd, and a
- * process that only passes bytes on. With many clients, all waiting requests share one message and
- * one sync.
+ * round trip on which the first process asks a second one over ZeroMQ, as frontd asks logd, a
+ * process that only passes bytes on, and large synced writes into new files. With many clients, all
+ * waiting requests share one message and one sync.
  *
  *     bare_limits FOLDER SECONDS
  *
@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -27,7 +28,9 @@ enum {
     FILE_BYTES = 8 << 20,
     CLIENTS_MAX = 256,
     SAMPLES_MAX = 1 << 20,
-    PIECE_BYTES = 256 << 10, /* what the relay and its clients read or write at once */
+    PIECE_BYTES = 256 << 10,    /* what the relay and its clients read or write at once */
+    BULK_ROUND_BYTES = 4 << 20, /* between two syncs; the journal has the same two sizes */
+    BULK_FILE_BYTES = 64 << 20,
 };
 
 struct path {
@@ -293,6 +296,25 @@ static void measure_relay(double seconds)
     must(pthread_join(publisher, NULL) == 0, "pthread_join");
 }
 
+/* The files stay open until the program ends, because freeing them would keep the disk busy. */
+static void measure_bulk(const char *folder, double seconds)
+{
+    double began_us = now_us();
+    double bytes = 0;
+    for (; now_us() - began_us < seconds * 1e6; bytes += BULK_FILE_BYTES) {
+        int fd = open(folder, O_TMPFILE | O_WRONLY, 0600);
+        must(fd >= 0 && posix_fallocate(fd, 0, BULK_FILE_BYTES) == 0, folder);
+        for (int end = PIECE_BYTES; end <= BULK_FILE_BYTES; end += PIECE_BYTES) {
+            must(write(fd, piece, PIECE_BYTES) == PIECE_BYTES, "write");
+            must(sync_file_range(fd, end - PIECE_BYTES, PIECE_BYTES, SYNC_FILE_RANGE_WRITE) == 0,
+                 "sync_file_range");
+            must(end % BULK_ROUND_BYTES != 0 || fdatasync(fd) == 0, "fdatasync");
+        }
+    }
+    printf("1,000 bytes into new files, with a sync for each 4 MiB\t%.0f\t\n",
+           bytes / 1000 / (now_us() - began_us) * 1e6);
+}
+
 int main(int argc, char **argv)
 {
     if (argc != 3) {
@@ -310,5 +332,7 @@ int main(int argc, char **argv)
         measure_round_trips(strtod(argv[2], NULL));
     }
     measure_relay(strtod(argv[2], NULL));
+    memset(piece, 'x', PIECE_BYTES); /* a virtual disk may skip zeros */
+    measure_bulk(argv[1], strtod(argv[2], NULL));
     return 0;
 }

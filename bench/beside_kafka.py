@@ -21,7 +21,8 @@ from peer_programs import version_of
 from processes import Run, data_folder, exit_on_signals
 from settings import Settings
 
-SERVERS = {"railgun": OURS, "kafka": "Kafka, no sync", "kafka-sync": "Kafka, sync"}
+SERVERS = {"railgun": OURS, "railgun-burst": f"{OURS}, a burst",
+           "kafka": "Kafka, no sync", "kafka-sync": "Kafka, sync"}
 PACED = f"produce{LOADS['paced'].suffix}"
 
 
@@ -54,11 +55,12 @@ def read_arguments(words: list[str]) -> argparse.Namespace:
 
 
 def new_server(arguments: argparse.Namespace, name: str) -> Gateway | Kafka:
-    if name != "railgun":
+    if name.startswith("kafka"):
         return Kafka(arguments.nodes, syncs=name == "kafka-sync")
     settings = Settings(os.path.abspath(arguments.bin), "", arguments.rounds, quick=False)
     server = Gateway(settings, settings.programs, "kafka", arguments.nodes)
-    server.daemon_env["RAILGUN_LOGD_HISTORY_JOURNAL"] = f"{arguments.journal}M"
+    if name == "railgun":
+        server.daemon_env["RAILGUN_LOGD_HISTORY_JOURNAL"] = f"{arguments.journal}M"
     return server
 
 
@@ -79,6 +81,8 @@ def measure(arguments: argparse.Namespace, payloads: str) -> Results:
                           arguments.journal)
             for row, run in rows_of(trial, arguments.loads):
                 run = {"mb_per_s": run.pop("msgs_per_s") * RECORD_BYTES / 1e6} | run
+                if name == "railgun-burst":  # it may seal after the load
+                    run.pop("sealed_mb", None)
                 results.runs.setdefault(row, {}).setdefault(SERVERS[name], []).append(run)
                 print(f"[{time.monotonic() - began:.0f} s] {name}, {row}:",
                       *(f"{key}={round(value, 2):g}" for key, value in run.items()),
