@@ -174,7 +174,7 @@ define program_rule
 $(PROGRAM_DIR)/$(1): $(call archive,$(1)) $(call stand_on,$(1))
 	@mkdir -p $$(@D)
 	$(call say,link,$(1))
-	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $(B)/$(1)/$(1).o $(call archive,$(1)) $(call stand_on,$(1)) $$(LIBS)
+	$(Q)$(CC) -pie $$(LDFLAGS_ALL) -o $$@ $(B)/$(1)/$(1).o $(call archive,$(1)) $(call stand_on,$(1)) $$(LIBS)
 endef
 $(foreach p,$(PROGRAMS),$(eval $(call program_rule,$(p))))
 
@@ -182,7 +182,7 @@ define copier_rule
 $(PROGRAM_DIR)/$(call copier,$(1)): $(call objects,copier/$(1)) $(call archive,copier) $(COMMON_LIBS)
 	@mkdir -p $$(@D)
 	$$(call say,link,$$(@F))
-	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $$^ $$(LIBS) $(LIBS_$(1)) $$(RUNPATH)
+	$(Q)$(CC) -pie $$(LDFLAGS_ALL) -o $$@ $$^ $$(LIBS) $(LIBS_$(1)) $$(RUNPATH)
 endef
 $(foreach s,$(SOURCES),$(eval $(call copier_rule,$(s))))
 
@@ -226,7 +226,7 @@ demo: ## install what is missing, build, run a node in ./run/demo and show it at
 	@$(BUILD_NOW) BUILD=release programs
 	@sh examples/demo.sh build/release/bin ./run/demo
 
-include mk/tests.mk mk/sdk.mk mk/bench.mk mk/install.mk mk/dist.mk
+include mk/tests.mk mk/sdk.mk mk/bench.mk mk/tuned.mk mk/install.mk mk/dist.mk
 
 clean: ## remove everything built
 	rm -rf build

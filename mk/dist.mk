@@ -19,7 +19,7 @@ SYSROOT_CC   = $(DIST_TRIPLE)-gcc --sysroot=$(SYSROOT) -B$(SYSROOT_LIBS) \
     -isystem $(SYSROOT)/usr/include/$(DIST_TRIPLE) -isystem $(SYSROOT)/usr/include \
     -Wl,-rpath-link,$(SYSROOT_LIBS):$(SYSROOT)/lib/$(DIST_TRIPLE)
 SYSROOT_GLIB = -isystem $(SYSROOT)/usr/include/glib-2.0 -isystem $(SYSROOT_LIBS)/glib-2.0/include
-DIST_MAKE    = $(BUILD_NOW) BUILD=release B=$(DIST_BUILD) FAST_LINKER= $(if $(IS_FOREIGN),CC='$(SYSROOT_CC)' GLIB_FLAGS='$(SYSROOT_GLIB)')
+DIST_MAKE    = $(BUILD_NOW) BUILD=release B=$(DIST_BUILD) FAST_LINKER= $(if $(IS_FOREIGN),CC='$(SYSROOT_CC)' TRAINING_CC=$(DIST_TRIPLE)-gcc GLIB_FLAGS='$(SYSROOT_GLIB)')
 DIST_PYTHON  = PYTHONPATH=sdk/python/backend CC='$(SYSROOT_CC)' $(PYTHON) -B
 
 ifdef PORTABLE
@@ -37,9 +37,11 @@ $(B)/portable/librailgun.so.0: $(LIB_PARTS) client/railgun.map
 dist-sysroot:
 	@sh tests/lib/deps.sh dist $(IS_CROSS)
 	@sh mk/dist/sysroot.sh $(if $(filter x86_64,$(DIST_MACHINE)),amd64,arm64) $(SYSROOT)
+# A cross build cannot run the training load.
+dist-folder: private TUNED = $(if $(IS_CROSS),,$(CAN_TUNE))
 dist-folder: dist-sysroot
-	@$(DIST_MAKE) PORTABLE=1 LIBRDKAFKA=system $(call librdkafka,$(DIST_MACHINE)) programs $(DIST_BUILD)/portable/librailgun.so.0
-	@$(DIST_PYTHON) mk/dist/dist_folder.py $(DIST_FOLDER) $(DIST_BUILD) $(SYSROOT) $(call librdkafka,$(DIST_MACHINE)) $(MANUAL)
+	@$(DIST_MAKE) PORTABLE=1 LIBRDKAFKA=system $(call librdkafka,$(DIST_MACHINE)) $(SHIPPED_TARGET) $(DIST_BUILD)/portable/librailgun.so.0
+	@$(DIST_PYTHON) mk/dist/dist_folder.py $(DIST_FOLDER) $(call shipped,$(DIST_BUILD)) $(DIST_BUILD) $(SYSROOT) $(call librdkafka,$(DIST_MACHINE)) $(MANUAL)
 dist: dist-folder ## build an archive and wheels that run on any recent Linux, in build/dist; ARCH=arm64: for that processor
 	@$(DIST_PYTHON) mk/dist/dist_pack.py $(DIST_FOLDER) $(DIST_BUILD) $(SYSROOT)
 

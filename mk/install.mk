@@ -10,9 +10,12 @@ libdir ?= $(prefix)/lib
 TO := $(DESTDIR)$(prefix)
 LIB_TO := $(DESTDIR)$(libdir)
 unitdir ?= $(prefix)/lib/systemd/system
+# The build that has the programs. Only the packages are tuned by default.
+INSTALLED = $(call shipped,build/release)
+install: private TUNED :=
 # Folder of the programs that print the manual pages and the shell completion. If they are built for
 # another machine, set it to a folder with programs that run on this one.
-NATIVE ?= build/release/bin
+NATIVE ?= $(INSTALLED)/bin
 PAGES := man/man1/adminctl.1 $(DAEMONS:%=man/man8/%.8) bash-completion/completions/adminctl zsh/site-functions/_adminctl
 GENERATOR = $(DESTDIR)$(unitdir)-generators/railgun-generator
 UNITS := $(notdir $(wildcard systemd/*.target systemd/*.service))
@@ -21,12 +24,12 @@ UNITS := $(notdir $(wildcard systemd/*.target systemd/*.service))
 MANUAL := $(wildcard LICENSE README.md CHANGELOG.md SECURITY.md HACKING.md docs/*.md docs/*.png docs/*/*.md sdk/*/README.md \
     client/railgun.h common/wire/*.proto examples/*.c examples/*.py examples/go/*.go examples/java/*.* examples/receiver/*.js* etc/*.conf monitoring/*)
 install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, configuration (an existing one stays), units, files for monitoring, docs, manual pages, completion
-	@$(BUILD_NOW) BUILD=release programs lib
+	@$(BUILD_NOW) BUILD=release $(SHIPPED_TARGET) lib
 	install -d $(TO)/bin $(LIB_TO)/pkgconfig $(TO)/include $(DESTDIR)$(unitdir) $(TO)/lib/sysusers.d \
 	    $(TO)/share/railgun/monitoring $(DESTDIR)$(sysconfdir)/railgun
-	install -m 755 $(addprefix build/release/bin/,$(PROGRAMS) $(call copier,$(SOURCES))) $(TO)/bin
+	install -m 755 $(addprefix $(INSTALLED)/bin/,$(PROGRAMS) $(call copier,$(SOURCES))) $(TO)/bin
 	install -d $(TO)/lib/railgun
-	$(if $(BUNDLED),install -m 644 build/release/lib/railgun/* $(TO)/lib/railgun)
+	$(if $(BUNDLED),install -m 644 $(INSTALLED)/lib/railgun/* $(TO)/lib/railgun)
 	install -m 644 client/railgun.h $(TO)/include
 	install -m 644 build/release/lib/librailgun.a $(LIB_TO)
 	install -m 755 build/release/lib/librailgun.so $(LIB_TO)/librailgun.so.0
@@ -57,11 +60,11 @@ uninstall: ## remove what install put there; configuration and data stay
 
 deb: ## build Debian packages of the node, its copiers, the library and its development files, in build/deb
 	@sh tests/lib/deps.sh deb
-	@$(BUILD_NOW) BUILD=release programs lib
+	@$(BUILD_NOW) BUILD=release $(SHIPPED_TARGET) lib
 	@rm -rf build/deb && mkdir -p build/deb/source/build
 	@tar -c --format=posix --exclude-vcs --exclude=./build --exclude=./run --exclude=node_modules . | tar -x -C build/deb/source
-	@tar -c --format=posix --exclude=build/release/tests build/deps build/gen build/release $(if $(BUNDLED),build/librdkafka) | tar -x -C build/deb/source
-	@cd build/deb/source && DEB_BUILD_OPTIONS=noautodbgsym dpkg-buildpackage -us -uc -b -nc > ../build.log 2>&1 || { tail -n 40 ../build.log; exit 1; }
+	@tar -c --format=posix --exclude=build/release/tests build/deps build/gen build/release $(if $(TUNED),$(addprefix build/release-,training profile tuned)) $(if $(BUNDLED),build/librdkafka) | tar -x -C build/deb/source
+	@cd build/deb/source && DEB_BUILD_OPTIONS='noautodbgsym$(if $(TUNED),, nopgo)' dpkg-buildpackage -us -uc -b -nc > ../build.log 2>&1 || { tail -n 40 ../build.log; exit 1; }
 	@rm -r build/deb/source && ls build/deb/*.deb
 check-deb: ## install, upgrade, remove and purge the packages in a small Debian booted for it (needs root)
 	@$(MAKE) --no-print-directory deb LIBRDKAFKA=bundled && mv build/deb/railgun-copier-kafka_*.deb build/bundled.deb

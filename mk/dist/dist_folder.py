@@ -1,6 +1,6 @@
 """dist_folder: makes the folder that runs anywhere: programs, libraries, zones, licences, manual.
 
-Usage: dist_folder.py FOLDER BUILD SYSROOT LIBRDKAFKA PAGE...
+Usage: dist_folder.py FOLDER PROGRAMS_BUILD LIBRARY_BUILD SYSROOT LIBRDKAFKA PAGE...
 """
 
 import os
@@ -39,17 +39,17 @@ def put(file: Path, content: bytes, mode: int = 0o644) -> None:
     file.chmod(mode)
 
 
-def add_programs(folder: Path, build: Path) -> None:
+def add_programs(folder: Path, programs_build: Path, library_build: Path) -> None:
     """Add the programs, the scripts that start them, and the library for C."""
     machine = folder.name.rpartition("-")[2]
     script = (HERE / "launch.sh").read_text()
     script = script.replace("@machine@", machine).replace("@loader@", LOADERS[machine])
     for name in STARTED_BY_USERS + COPIERS:
-        put(folder / "libexec" / name, (build / "portable" / name).read_bytes(), 0o755)
+        put(folder / "libexec" / name, (programs_build / "portable" / name).read_bytes(), 0o755)
     for name in STARTED_BY_USERS:
         put(folder / "bin" / name, script.replace("@name@", name).encode(), 0o755)
     library = folder / "lib/librailgun.so.0"
-    put(library, (build / "portable" / library.name).read_bytes())
+    put(library, (library_build / "portable" / library.name).read_bytes())
     (folder / "lib/librailgun.so").symlink_to(library.name)
     put(folder / "include/railgun.h", Path("client/railgun.h").read_bytes())
 
@@ -100,12 +100,13 @@ def add_licences(folder: Path, sysroot: Sysroot, packages: set[Package], rdkafka
     put(folder / "LICENSE", Path("LICENSE").read_bytes())
 
 
-def main(folder: Path, build: Path, root: Path, rdkafka: Path, *pages: Path) -> None:
+def main(folder: Path, programs_build: Path, library_build: Path, root: Path, rdkafka: Path,
+         *pages: Path) -> None:
     """Make the folder anew."""
     os.umask(0o022)
     shutil.rmtree(folder, ignore_errors=True)
     sysroot = Sysroot(root)
-    add_programs(folder, build)
+    add_programs(folder, programs_build, library_build)
     packages = add_libraries(folder, sysroot, rdkafka) | {add_zones(folder, sysroot)}
     add_licences(folder, sysroot, packages, rdkafka)
     for page in pages:

@@ -11,6 +11,7 @@ tests="$check ccache sudo btrfs-progs prometheus unbound chromium git python3-py
 tests="$tests golang-go golang-github-nats-io-go-nats-dev golang-github-shopify-sarama-dev"
 # The linters also read the tests, and so need the headers and modules that the tests use.
 lint="$copiers $modules check git golang-go python3-pytest python3-gevent clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript"
+training="python3 python3-pika kcat" # the clients of mk/train.py
 case ${1:-build} in
 build) ;;
 demo) packages="$packages $copiers python3 jq kcat" ;;
@@ -20,11 +21,12 @@ check-all) packages="$packages $tests" ;;
 lint) packages="$packages $lint" ;;
 fuzz) packages="$packages $copiers clang libclang-rt-dev" ;;
 ci) packages="$packages $tests $lint" ;;
-deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf python3-pip $copiers" ;;
+deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf python3-pip $copiers $training" ;;
 dist) # its argument is the processor of a cross build
-    packages="$packages python3 python3-dev python3-pip $copiers mmdebstrap debian-archive-keyring"
+    packages="$packages python3 python3-dev python3-pip $copiers $training mmdebstrap debian-archive-keyring"
     packages="$packages ${2:+gcc-$(echo "$2" | tr _ -)-linux-gnu}"
     ;;
+tuned) packages="$packages $training" ;;
 qemu) packages="$packages $check qemu-user-static" ;;
 pip) packages="python3-pip" ;;
 bootstrap) packages="mmdebstrap debian-archive-keyring" ;;
