@@ -31,6 +31,7 @@ enum {
     PIECE_BYTES = 256 << 10,    /* what the relay and its clients read or write at once */
     BULK_ROUND_BYTES = 4 << 20, /* between two syncs; the journal has the same two sizes */
     BULK_FILE_BYTES = 64 << 20,
+    BULK_BYTES = 1 << 30,
 };
 
 struct path {
@@ -297,11 +298,10 @@ static void measure_relay(double seconds)
 }
 
 /* The files stay open until the program ends, because freeing them would keep the disk busy. */
-static void measure_bulk(const char *folder, double seconds)
+static void measure_bulk(const char *folder)
 {
     double began_us = now_us();
-    double bytes = 0;
-    for (; now_us() - began_us < seconds * 1e6; bytes += BULK_FILE_BYTES) {
+    for (int i = 0; i < BULK_BYTES / BULK_FILE_BYTES; i++) {
         int fd = open(folder, O_TMPFILE | O_WRONLY, 0600);
         must(fd >= 0 && posix_fallocate(fd, 0, BULK_FILE_BYTES) == 0, folder);
         for (int end = PIECE_BYTES; end <= BULK_FILE_BYTES; end += PIECE_BYTES) {
@@ -312,7 +312,7 @@ static void measure_bulk(const char *folder, double seconds)
         }
     }
     printf("1,000 bytes into new files, with a sync for each 4 MiB\t%.0f\t\n",
-           bytes / 1000 / (now_us() - began_us) * 1e6);
+           BULK_BYTES / 1000.0 / (now_us() - began_us) * 1e6);
 }
 
 int main(int argc, char **argv)
@@ -333,6 +333,6 @@ int main(int argc, char **argv)
     }
     measure_relay(strtod(argv[2], NULL));
     memset(piece, 'x', PIECE_BYTES); /* a virtual disk may skip zeros */
-    measure_bulk(argv[1], strtod(argv[2], NULL));
+    measure_bulk(argv[1]);
     return 0;
 }

@@ -9,7 +9,9 @@ WORKDIR /src
 COPY tests/lib/deps.sh tests/lib/
 RUN sh tests/lib/deps.sh dist
 COPY . .
-RUN make dist-folder \
+# With --build-arg TUNED= the programs are built only once, without profile guidance.
+ARG TUNED=1
+RUN make dist-folder TUNED="$TUNED" \
     && mv build/dist/railgun-*-linux-"$(uname -m)" /railgun \
     && cp docker/start.sh /railgun/libexec/ \
     && chmod -R a+rX /railgun

@@ -1,6 +1,6 @@
 # What runs on any Linux with glibc 2.34: a folder, its archive, and the wheels. They are built with
 # Debian 12's libraries (mk/dist/sysroot.sh), and carry them.
-.PHONY: release dist dist-folder dist-sysroot check-dist arm-release arm-unit
+.PHONY: release dist dist-client dist-folder dist-sysroot check-dist arm-release arm-unit
 
 # Not from the environment, where other tools set it.
 ARCH := $(shell uname -m)
@@ -24,7 +24,8 @@ DIST_PYTHON  = PYTHONPATH=sdk/python/backend CC='$(SYSROOT_CC)' $(PYTHON) -B
 
 ifdef PORTABLE
 # Unlike RUNPATH, RPATH also serves the libraries' libraries, and LD_LIBRARY_PATH cannot replace them.
-LIBS := $(LIBS:-lcrypt=-l:libcrypt.a) $(B)/mk/dist/old_glibc.o -s -Wl,--gc-sections \
+# The functions' names stay for the addresses in a crash report: no two tuned builds are the same.
+LIBS := $(LIBS:-lcrypt=-l:libcrypt.a) $(B)/mk/dist/old_glibc.o -Wl,--strip-debug -Wl,--gc-sections \
     -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/../lib/railgun'
 $(addprefix $(PROGRAM_DIR)/,$(PROGRAMS) $(call copier,$(SOURCES))): | $(B)/mk/dist/old_glibc.o
 endif
@@ -34,13 +35,16 @@ $(B)/portable/librailgun.so.0: $(LIB_PARTS) client/railgun.map
 	$(Q)$(CC) $(LDFLAGS_ALL) -s -shared -Wl,-z,nodelete,-soname,$(@F),--version-script=client/railgun.map \
 	    -o $@ $(LIB_PARTS) -l:libprotobuf-c.a -lssl -lcrypto
 
+# The client's wheel is linked from the archives.
+dist-client: $(B)/portable/librailgun.so.0 $(call stand_on,client)
+
 dist-sysroot:
 	@sh tests/lib/deps.sh dist $(IS_CROSS)
 	@sh mk/dist/sysroot.sh $(if $(filter x86_64,$(DIST_MACHINE)),amd64,arm64) $(SYSROOT)
 # A cross build cannot run the training load.
 dist-folder: private TUNED = $(if $(IS_CROSS),,$(CAN_TUNE))
 dist-folder: dist-sysroot
-	@$(DIST_MAKE) PORTABLE=1 LIBRDKAFKA=system $(call librdkafka,$(DIST_MACHINE)) $(SHIPPED_TARGET) $(DIST_BUILD)/portable/librailgun.so.0
+	@$(DIST_MAKE) PORTABLE=1 LIBRDKAFKA=system $(call librdkafka,$(DIST_MACHINE)) $(SHIPPED_TARGET) dist-client
 	@$(DIST_PYTHON) mk/dist/dist_folder.py $(DIST_FOLDER) $(call shipped,$(DIST_BUILD)) $(DIST_BUILD) $(SYSROOT) $(call librdkafka,$(DIST_MACHINE)) $(MANUAL)
 dist: dist-folder ## build an archive and wheels that run on any recent Linux, in build/dist; ARCH=arm64: for that processor
 	@$(DIST_PYTHON) mk/dist/dist_pack.py $(DIST_FOLDER) $(DIST_BUILD) $(SYSROOT)

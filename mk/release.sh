@@ -45,12 +45,15 @@ for arch in "${arches[@]}"; do
     esac
 done
 step check-deb
+step laws MINUTES=5 BIN=build/release-tuned/bin # other tests use programs that are not tuned
 step sdk
 step test T=sdk/js/install
 step chart
 
 cp build/dist/railgun*.{tar.gz,whl,libraries.txt} build/deb/*.deb build/sdk/*.tgz $out.new
 mv $out.new/railgun{,-npm}-"$version".tgz # Helm gives the chart the same name
+# The packages' programs are stripped. This list gives the addresses in a crash report their names.
+nm --numeric-sort build/release-tuned/bin/* | gzip > "$out.new/railgun_$version.symbols.gz"
 PATH=build/kubernetes/bin:$PATH helm package docker/chart --destination $out.new > /dev/null
 git archive --prefix="railgun-$version/" --output="$out.new/railgun-$version-source.tar.gz" HEAD
 awk -v heading="## $version" '/^## / { is_in = $0 == heading; next } is_in' CHANGELOG.md > $out.new/NOTES.txt

@@ -162,7 +162,8 @@ def main(programs: Path, profile: Path) -> None:
                 load(cluster)
     for daemon in "frontd", "logd", "routerd", "raftd":
         if not (profile / daemon / f"{daemon}.gcda").exists():
-            sys.exit(f"train: {daemon} has written no profile into {profile}")
+            sys.exit(f"train: {daemon} has written no profile into {profile}. If the source folder "
+                     f"was moved, delete {programs.parent}")
 
 
 if __name__ == "__main__":

@@ -13,13 +13,15 @@ TRAINING_CC = $(CC)
 
 # The load need not reach all code: functions that have not run are optimised as usual.
 STAGE_training := -fprofile-generate
-STAGE_tuned    := -fprofile-use -fprofile-partial-training -fprofile-correction -flto=auto \
-    --param hot-bb-count-ws-permille=999 -Wno-missing-profile -Wno-coverage-mismatch
+STAGE_tuned    := -fprofile-use -fprofile-partial-training -fprofile-correction -flto=4 \
+    --param hot-bb-count-ws-permille=999 -Wno-missing-profile -Wno-error=coverage-mismatch
 
+# Only the command line sets the stage, never the environment.
+STAGE :=
 ifdef STAGE
 # Both stages have the same -dumpbase, which names the profile's file and its static functions.
 COMPILE = $(CC) "-fdebug-prefix-map=$$PWD=." $(STAGE_$(STAGE)) -dumpbase $(@:$(B)/%.o=$(PROFILE)/%)
-LDFLAGS_ALL += $(STAGE_$(STAGE))
+LDFLAGS_ALL += $(STAGE_$(STAGE)) '-fdebug-prefix-map=$(CURDIR)=.'
 $(foreach d,$(ARCHIVES) $(PROGRAMS) $(SOURCES:%=copier/%),$(call objects,$(d)) $(call modules,$(d))) $(PB_OBJ): \
     mk/tuned.mk $(if $(filter tuned,$(STAGE)),$(PROFILE)/recorded)
 # LTO would part a file that WEB_FILE embeds from the code that uses the file.

@@ -9,7 +9,7 @@ jobs:
     uses: ./.github/workflows/ci.yml
   build:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     container:
       image: debian:12
       options: --privileged --init # the checks boot systemd, and start Kubernetes' API server

@@ -385,33 +385,30 @@ int fs_read_file(int dir_fd, const char *name, size_t size_max, struct buf *out)
     return error;
 }
 
-/* Makes nothing durable. Linux reports a failed write only once, so an error here counts, unless
- * the call itself is not available. */
-static int write_out(int fd, uint64_t position, uint64_t size, unsigned flags)
-{
-    if (sync_file_range(fd, (off_t) position, (off_t) size, SYNC_FILE_RANGE_WRITE | flags) == 0 ||
-        errno == ENOSYS || errno == EPERM || errno == EINVAL || errno == EOPNOTSUPP) {
-        return 0;
-    }
-    return err_from_errno(errno);
-}
-
-int fs_start_writeback(int fd, uint64_t position, uint64_t size)
+void fs_start_writeback(int fd, uint64_t position, uint64_t size)
 {
     uint64_t page = (uint64_t) getpagesize();
     uint64_t end = (position + size) / page * page;
-    return end > position ? write_out(fd, position, end - position, 0) : 0;
+    if (end > position) { /* without a flag that waits, the call leaves errors to the next sync */
+        (void) sync_file_range(fd, (off_t) position, (off_t) (end - position),
+                               SYNC_FILE_RANGE_WRITE);
+    }
 }
 
 /* A sync would give the disk the whole file at once, and other syncs would wait behind it. So write
- * a large file out in steps before. */
+ * a large file out in steps before. This makes nothing durable. Linux reports a failed write only
+ * once, so an error here counts, unless the call itself is not available. */
 static int write_out_in_steps(int fd, uint64_t size)
 {
-    int error = 0;
-    for (uint64_t at = 0; error == 0 && at + FS_WRITE_STEP < size; at += FS_WRITE_STEP) {
-        error = write_out(fd, at, FS_WRITE_STEP, SYNC_FILE_RANGE_WAIT_AFTER);
+    unsigned flags = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    for (uint64_t at = 0; at + FS_WRITE_STEP < size; at += FS_WRITE_STEP) {
+        if (sync_file_range(fd, (off_t) at, FS_WRITE_STEP, flags) != 0) {
+            return errno == ENOSYS || errno == EPERM || errno == EINVAL || errno == EOPNOTSUPP
+                       ? 0
+                       : err_from_errno(errno);
+        }
     }
-    return error;
+    return 0;
 }
 
 int fs_write_file(const struct fs_ops *ops, int dir_fd, const char *name, struct span content)

@@ -57,7 +57,7 @@ int fs_pread_all(const struct fs_ops *ops, int fd, void *data, size_t size, uint
 int fs_datasync(const struct fs_ops *ops, int fd);
 /* Let the disk begin to write this range, so that the next sync takes less time. Leaves out an
  * incomplete last page, which the next write will change. Makes nothing durable. */
-int fs_start_writeback(int fd, uint64_t position, uint64_t size);
+void fs_start_writeback(int fd, uint64_t position, uint64_t size);
 /* Read `size` bytes, or fewer at the end of the file. */
 int fs_pread_some(const struct fs_ops *ops, int fd, void *data, size_t size, uint64_t position,
                   size_t *ret_read);

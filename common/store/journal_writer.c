@@ -214,11 +214,12 @@ static void writer_make_room(struct journal *journal)
         return;
     }
     writer_flush(journal);
-    if (!atomic_load(&journal->is_poisoned) &&
-        fs_start_writeback(self->file.fd, self->end - size, size) != 0) {
-        atomic_store(&journal->system_errno, errno);
-        journal_poison(journal);
-    }
+    uint64_t begin = clock_now_us();
+    fs_start_writeback(self->file.fd, self->end - size, size); /* waits if the disk is busy */
+    uint64_t took = clock_now_us() - begin;
+    pthread_mutex_lock(&journal->lock);
+    journal->stats.write_us_total += took;
+    pthread_mutex_unlock(&journal->lock);
 }
 
 static void writer_put_mark(struct journal *journal, uint8_t flags)
