@@ -9,7 +9,7 @@ WORKDIR /src
 COPY tests/lib/deps.sh tests/lib/
 RUN sh tests/lib/deps.sh dist
 COPY . .
-# With --build-arg TUNED= the programs are built only once, without profile guidance.
+# With --build-arg TUNED=0 the programs are built only once, without profile guidance.
 ARG TUNED=1
 RUN make dist-folder TUNED="$TUNED" \
     && mv build/dist/railgun-*-linux-"$(uname -m)" /railgun \

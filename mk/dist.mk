@@ -42,7 +42,7 @@ dist-sysroot:
 	@sh tests/lib/deps.sh dist $(IS_CROSS)
 	@sh mk/dist/sysroot.sh $(if $(filter x86_64,$(DIST_MACHINE)),amd64,arm64) $(SYSROOT)
 # A cross build cannot run the training load.
-dist-folder: private TUNED = $(if $(IS_CROSS),,$(CAN_TUNE))
+dist-folder: private CANNOT_TUNE = $(IS_CROSS)
 dist-folder: dist-sysroot
 	@$(DIST_MAKE) PORTABLE=1 LIBRDKAFKA=system $(call librdkafka,$(DIST_MACHINE)) $(SHIPPED_TARGET) dist-client
 	@$(DIST_PYTHON) mk/dist/dist_folder.py $(DIST_FOLDER) $(call shipped,$(DIST_BUILD)) $(DIST_BUILD) $(SYSROOT) $(call librdkafka,$(DIST_MACHINE)) $(MANUAL)

@@ -12,7 +12,7 @@ LIB_TO := $(DESTDIR)$(libdir)
 unitdir ?= $(prefix)/lib/systemd/system
 # The build that has the programs. Only the packages are tuned by default.
 INSTALLED = $(call shipped,build/release)
-install: private TUNED :=
+install: private TUNED := 0
 # Folder of the programs that print the manual pages and the shell completion. If they are built for
 # another machine, set it to a folder with programs that run on this one.
 NATIVE ?= $(INSTALLED)/bin
@@ -63,8 +63,8 @@ deb: ## build Debian packages of the node, its copiers, the library and its deve
 	@$(BUILD_NOW) BUILD=release $(SHIPPED_TARGET) lib
 	@rm -rf build/deb && mkdir -p build/deb/source/build
 	@tar -c --format=posix --exclude-vcs --exclude=./build --exclude=./run --exclude=node_modules . | tar -x -C build/deb/source
-	@tar -c --format=posix --exclude=build/release/tests build/deps build/gen build/release $(if $(TUNED),$(addprefix build/release-,training profile tuned)) $(if $(BUNDLED),build/librdkafka) | tar -x -C build/deb/source
-	@cd build/deb/source && DEB_BUILD_OPTIONS='noautodbgsym$(if $(TUNED),, nopgo)' dpkg-buildpackage -us -uc -b -nc > ../build.log 2>&1 || { tail -n 40 ../build.log; exit 1; }
+	@tar -c --format=posix --exclude=build/release/tests build/deps build/gen build/release $(if $(IS_TUNED),$(addprefix build/release-,training profile tuned)) $(if $(BUNDLED),build/librdkafka) | tar -x -C build/deb/source
+	@cd build/deb/source && DEB_BUILD_OPTIONS='noautodbgsym$(if $(IS_TUNED),, nopgo)' dpkg-buildpackage -us -uc -b -nc > ../build.log 2>&1 || { tail -n 40 ../build.log; exit 1; }
 	@rm -r build/deb/source && ls build/deb/*.deb
 check-deb: ## install, upgrade, remove and purge the packages in a small Debian booted for it (needs root)
 	@$(MAKE) --no-print-directory deb LIBRDKAFKA=bundled && mv build/deb/railgun-copier-kafka_*.deb build/bundled.deb

@@ -3,11 +3,12 @@
 # second build uses the recorded profile. The client library is not tuned.
 .PHONY: tuned
 
-# With TUNED= the archive and the packages get the programs of the plain release build.
-TUNED          = $(CAN_TUNE)
-CAN_TUNE       = $(if $(findstring clang,$(CC)),,1)
-SHIPPED_TARGET = $(if $(TUNED),tuned,programs)
-shipped        = $(1)$(if $(TUNED),-tuned)
+# With TUNED=0, the archive and the packages get the programs of the plain release build. So they
+# do with clang, and in a target that sets CANNOT_TUNE.
+TUNED          = 1
+IS_TUNED       = $(if $(CANNOT_TUNE)$(findstring clang,$(CC)),,$(filter 1,$(TUNED)))
+SHIPPED_TARGET = $(if $(IS_TUNED),tuned,programs)
+shipped        = $(1)$(if $(IS_TUNED),-tuned)
 # The same version as CC. The instrumented programs must run here, so they use no sysroot.
 TRAINING_CC = $(CC)
 

@@ -402,7 +402,11 @@ bool options_read(const struct command_help *help, const struct option_spec *spe
         } else if (!is_behind && argv[i][0] == '-' && argv[i][1] != 0 &&
                    !is_number(specs, spec_count, argv[i])) {
             self->exit_code = take_option(specs, spec_count, argc, argv, &i);
-        } else if (self->count == arguments_max || self->count == OPTIONS_ARGUMENTS_MAX) {
+        } else if (self->count == OPTIONS_ARGUMENTS_MAX) {
+            self->exit_code = ctl_usage("a command takes at most %d arguments: give '%s' and the "
+                                        "later ones to a second command",
+                                        OPTIONS_ARGUMENTS_MAX, argv[i]);
+        } else if (self->count == arguments_max) {
             self->exit_code =
                 ctl_usage("unexpected argument '%s' (usage: %s)", argv[i], help->usage);
         } else {

@@ -45,7 +45,7 @@ static const struct option_spec read_specs[] = {
     {"grep", 0, OPTION_TEXT, &given_grep, "TEXT",
      "only records with this text in their payload, key, ID, or the value of a header"},
     {"last-per-key", 0, OPTION_FLAG, &given_options.last_per_key, NULL,
-     "only the newest record of each key"},
+     "only the newest record of each key; with --to, not of keys updated later"},
     {"newest-first", 0, OPTION_FLAG, &given_newest_first, NULL,
      "with --key: in reverse order; --from -N or --count N chooses the last N"},
     FORMAT_OPTION(&given_format),
