@@ -160,6 +160,36 @@ def test_full_and_frozen_targets_get_their_letters_later_and_others_once(node: N
         assert ready(channel, "full") == ready(channel, "healthy") == 0
 
 
+def test_a_target_that_stays_full_gets_few_attempts_and_later_all_letters(_: Node) -> None:
+    def await_retries(count: int) -> None:
+        end = node.metric("group_redelivered_records_total") + count
+        wait_for(lambda: node.metric("group_redelivered_records_total") >= end)
+
+    large = [b"%7000d" % number for number in range(300)]
+    small = bytes(2000)
+    with Node(*OPTIONS) as node, channel_of(node) as channel:
+        declare(channel, "full", max_length_bytes=10_000, overflow="reject-publish")
+        declare(channel, "free")
+        for target in "full", "free":
+            declare(channel, f"to-{target}", to=target, message_ttl=1)
+        for size in 5000, 4000:
+            send(channel, "full", bytes(size))
+        for body in *large, small:
+            send(channel, "to-full", body)
+        await_retries(4 * len(large))  # the pauses have begun
+        before = node.metric("publish_refused_total")
+        await_retries(len(large))
+        attempts = node.metric("publish_refused_total") - before
+        assert attempts < len(large) / 5, attempts
+
+        send(channel, "to-free", b"other")
+        assert bodies(channel, "free") == [b"other"]
+        channel.basic_get("full", auto_ack=True)  # only the small letter fits now
+        wait_for(lambda: ready(channel, "full") == 2)
+        got = sorted(bodies(channel, "full", len(large) + 2))
+        assert got == sorted([bytes(4000), small, *large])
+
+
 def test_a_letter_outlives_its_queue_and_a_freeze(node: Node) -> None:
     with channel_of(node) as channel:
         declare(channel, "heir", max_length=1, overflow="reject-publish")

@@ -18,7 +18,7 @@ struct letter {
     struct span queue; /* in which it has died */
     bool has_source;   /* that queue still exists; a new queue of the same name does not count */
     bool is_put_off;   /* it may be purged, and its queue does not answer */
-    bool has_skipped;  /* a stream that is away */
+    bool has_skipped;  /* a stream that is away or stays full */
     bool lacks_route;  /* and waits for one */
     struct buf tried;  /* log groups, as in `served` */
 
@@ -44,7 +44,7 @@ bool letter_awaits_route(const struct letter *self, struct amqp_routes *routes,
 struct retries {
     struct hash64 *waiting;  /* by offset: the streams that have the letter */
     struct hash64 *unrouted; /* the same for letters that lack a route, which may take for ever */
-    struct hash64 *away;     /* by log group: when the stream may be tried again */
+    struct hash64 *pauses;   /* by log group: when the stream may be tried again */
     uint64_t last_due_ms;
 };
 
