@@ -79,7 +79,7 @@ static int add_bindings(struct ctl *ctl, void *ud)
     while (!span_begins_with(given, buf_span(&prefix))) {
         prefix.size--;
     }
-    return topology_walk(ctl, buf_text(&prefix), add_bindings_of, ud);
+    return topology_walk(ctl, buf_text(&prefix), given_source, add_bindings_of, ud);
 }
 
 static int binding_ls(struct ctl *ctl)

@@ -88,7 +88,7 @@ static int add_vhost(struct export *self, struct ctl *inside, const char *namesp
         add(self, policy.is_operators ? "parameters" : "policies",
             amqp_export_policy(buf_span(&self->vhost), &policy, true));
     }
-    return topology_walk(inside, NULL, add_object, self);
+    return topology_walk(inside, NULL, NULL, add_object, self);
 }
 
 /* The namespaces that have a stream or an exchange, each with a newline. */

@@ -2,6 +2,7 @@
  * it joins two lists. */
 #include "adminctl/amqp/topology.h"
 
+#include "common/base/json.h"
 #include "common/gateways/amqp_json.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
@@ -47,23 +48,28 @@ static int visit_exchange(void *ud, const Railgun__ListItem *item)
     return 0;
 }
 
-int topology_walk(struct ctl *ctl, const char *prefix, topology_visit_fn *visit, void *ud)
+int topology_walk(struct ctl *ctl, const char *prefix, const char *source, topology_visit_fn *visit,
+                  void *ud)
 {
     json_auto_t *gateways = json_object();
     struct walk self = {visit, ud, gateways};
+    source = utf8_is_valid(span_or_empty(source)) ? source : NULL; /* List holds only text */
     Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
-                             .prefix = borrowed(prefix), WITH(details, true)};
+                             .prefix = borrowed(prefix), WITH(details, true),
+                             .bound_to = borrowed(source)};
     int result = namespaces_walk(ctl, &request, "list the queues", note_queue, &self);
     if (result != 0) {
         return result;
     }
     const Railgun__List routes = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
-                                  .prefix = borrowed(prefix), WITH(routes, true)};
+                                  .prefix = borrowed(prefix), WITH(routes, true),
+                                  .bound_to = borrowed(source)};
     result = namespaces_walk(ctl, &routes, "list the bindings", visit_stream, &self);
     if (result != 0) {
         return result;
     }
     request.kind = RAILGUN__KIND__KIND_EXCHANGE;
+    request.bound_to = NULL;
     return namespaces_walk(ctl, &request, "list the exchanges", visit_exchange, &self);
 }
 

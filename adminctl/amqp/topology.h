@@ -10,8 +10,10 @@
 
 /* Gets each queue, each other stream that has bindings, and then each exchange. */
 typedef void topology_visit_fn(void *ud, const struct amqp_shown *object, bool is_exchange);
-/* Visits only the objects whose native names begin with `prefix`; NULL: all objects. */
-int topology_walk(struct ctl *ctl, const char *prefix, topology_visit_fn *visit, void *ud);
+/* Visits only the objects whose native names begin with `prefix`; NULL: all objects. With a
+ * `source`, the server may leave out streams and bindings that are not that exchange's. */
+int topology_walk(struct ctl *ctl, const char *prefix, const char *source, topology_visit_fn *visit,
+                  void *ud);
 
 /* Append the vhost's settings, with its policies (common/gateways/amqp_policy.h). */
 int topology_settings(struct ctl *ctl, struct buf *out);

@@ -128,9 +128,11 @@ static int put_destination(void *ud, const Railgun__ListItem *item)
 
 static int put_destinations(struct ctl *ctl, struct output *out, const Railgun__ExchangeInfo *info)
 {
+    LOCAL_BUF(source);
     struct destinations self = {out, info, false};
     const Railgun__List streams = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                                   WITH(routes, true)};
+                                   WITH(routes, true),
+                                   .bound_to = borrowed(exchange_show_bound_to(info, &source))};
     const Railgun__List exchanges = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
                                      WITH(details, true)};
     output_list(out, "destinations");

@@ -1,6 +1,7 @@
 /* exchange_show: see the header. Asks nobody. */
 #include "common/gateways/exchange_show.h"
 
+#include "common/base/json.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_show.h"
 
@@ -59,11 +60,22 @@ bool exchange_show(struct output *out, const Railgun__ExchangeInfo *info, bool i
     return amqp_show_type(&shown).size != 0;
 }
 
+static struct span put_source(struct buf *out, const Railgun__ExchangeInfo *info)
+{
+    amqp_name_decode(out, span_or_empty(info->name), span_or_empty(shown_of(info).gateway));
+    return buf_span(out);
+}
+
+const char *exchange_show_bound_to(const Railgun__ExchangeInfo *info, struct buf *room)
+{
+    struct span source = put_source(room, info);
+    return utf8_is_valid(source) && strlen(buf_text(room)) == source.size ? buf_text(room) : NULL;
+}
+
 size_t exchange_show_destination(struct output *out, const Railgun__ExchangeInfo *info,
                                  const Railgun__ListItem *item, bool is_exchange)
 {
     LOCAL_BUF(source);
     const struct amqp_shown destination = amqp_shown_of(item->name, item->spec);
-    amqp_name_decode(&source, span_or_empty(info->name), span_or_empty(shown_of(info).gateway));
-    return amqp_show_bindings_from(out, &destination, is_exchange, buf_span(&source));
+    return amqp_show_bindings_from(out, &destination, is_exchange, put_source(&source, info));
 }

@@ -14,5 +14,8 @@ bool exchange_show(struct output *out, const Railgun__ExchangeInfo *info, bool i
  * returns their number. */
 size_t exchange_show_destination(struct output *out, const Railgun__ExchangeInfo *info,
                                  const Railgun__ListItem *item, bool is_exchange);
+/* The value of List.bound_to that selects its destinations, in the empty buffer `room`. NULL if the
+ * exchange's name has a NUL or is not UTF-8, because that field holds only text. */
+const char *exchange_show_bound_to(const Railgun__ExchangeInfo *info, struct buf *room);
 
 #endif

@@ -17,6 +17,7 @@
 
 #include "frontd/rgp/gathering.h"
 #include "frontd/rgp/held_topics.h"
+#include "frontd/rgp/list_bound.h"
 #include "frontd/rgp/list_items.h"
 #include "frontd/rgp/list_join.h"
 #include "frontd/rgp/list_marks.h"
@@ -113,6 +114,19 @@ static bool items_are_full(const struct list_items *items, uint32_t *left)
     return page_is_full(items->out, left);
 }
 
+/* `lines` keeps the bytes of items->bound. */
+static const struct catalog_stream *next_stream(struct list_items *items, struct span after,
+                                                struct buf *lines)
+{
+    if (items->list->bound_to == NULL || items->list->has_known || items->list->sums) {
+        return catalog_next_stream(items->topics.catalog, items->topics.namespace_, after,
+                                   span_of_field(items->list->prefix));
+    }
+    const struct catalog_stream *stream = list_bound_next(items, after, lines);
+    items->bound = buf_span(lines);
+    return stream;
+}
+
 static void list_streams(const struct session *self, struct list_items *items, uint32_t limit)
 {
     const Railgun__List *list = items->list;
@@ -123,8 +137,8 @@ static void list_streams(const struct session *self, struct list_items *items, u
     const struct catalog_stream *stream = NULL;
     struct hash64 *held = NULL;
     bool with_mirrors = self->mirror != NULL || span_begins_with(prefix, span_of(MIRROR_PREFIX));
-    for (; (stream = catalog_next_stream(catalog, namespace_of(self, list), after, prefix)) != NULL;
-         after = stream->name) {
+    LOCAL_BUF(lines);
+    for (; (stream = next_stream(items, after, &lines)) != NULL; after = stream->name) {
         struct stream_spec_view spec = stream_spec_view(stream->spec);
         if ((stream->is_mirror && !with_mirrors) || !auth_sees(self, stream->name) ||
             (list->has_known && spec.transient)) {
@@ -156,7 +170,8 @@ static void list_streams(const struct session *self, struct list_items *items, u
         }
         pb_end(out, item);
     }
-    if (stream == NULL && list->routes && !list->counts && !list->details) { /* the last page */
+    bool is_last = stream == NULL;
+    if (is_last && list->routes && !list->counts && !list->details && list->bound_to == NULL) {
         list_items_hidden_moves(items);
     }
     hash64_destroy(&held);
@@ -225,11 +240,20 @@ static void list_summed_groups(struct list_items *items, uint32_t limit)
     const struct catalog_stream *stream = catalog_find_stream(catalog, namespace_, name);
     bool goes_on = stream == NULL || (only.size != 0 && !span_equal(name, only)) ||
                    list_groups_of(items, stream, after_group, &limit);
-    while (goes_on && only.size == 0 &&
-           (stream = catalog_next_stream(catalog, namespace_, name, span_of(""))) != NULL) {
+    if (!goes_on || only.size != 0) {
+        return;
+    }
+    const struct catalog_stream **few =
+        list_topics_with_groups(&items->topics, name, span_of_field(items->list->prefix));
+    for (size_t i = 0; goes_on; i++) {
+        stream = few != NULL ? few[i] : catalog_next_stream(catalog, namespace_, name, span_of(""));
+        if (stream == NULL) {
+            break;
+        }
         name = stream->name;
         goes_on = list_groups_of(items, stream, span_of(""), &limit);
     }
+    mem_free(few);
 }
 
 /* The namespace's default exchange comes first. It has no name, is not in the catalogue and does
@@ -440,7 +464,7 @@ static int list_answer(struct session *self, const struct frame_view *view,
     LOCAL_BUF(counts);
     LOCAL_BUF(joined);
     struct list_items items = {
-        list, {self, frontd->catalog, namespace_of(self, list), NULL, NULL}, &body, &counts};
+        list, {self, frontd->catalog, namespace_of(self, list), NULL, NULL}, &body, &counts, {0}};
     if (list->has_known && !lost_site_hear(self, list)) {
         return frame_refuse(self, view, ERR_OVERLOADED, "the promoted timers are going on hold");
     }

@@ -63,9 +63,10 @@ static void put_spec(const struct list_items *self, const struct catalog_stream 
     }
     struct stream_spec_view spec = stream_spec_view(stream->spec);
     if (!self->list->details) {
+        struct span lines = self->bound.size != 0 ? self->bound : line_set_text(stream->bindings);
         VIEW_WRITE(self->out, list_item,
                    WITH_MESSAGE(spec, stream_spec, .queue = spec.queue, .transient = spec.transient,
-                                .bindings = line_set_text(stream->bindings), .awaits = spec.awaits,
+                                .bindings = lines, .awaits = spec.awaits,
                                 .moved_to = spec.moved_to));
         return;
     }

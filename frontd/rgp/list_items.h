@@ -12,6 +12,7 @@ struct list_items {
     struct list_topics topics;
     struct buf *out;    /* a ListOk */
     struct buf *counts; /* a LogCounts */
+    struct span bound;  /* with List.bound_to: those bindings of the open item's stream */
 };
 
 /* Is this partition left out, because the list has a sum for its topic? */

@@ -3,14 +3,19 @@
 #include "frontd/rgp/list_topics.h"
 
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/catalog.view.h"
 
+#include "frontd/catalog/group_sets.h"
 #include "frontd/rgp/handle.h"
 #include "frontd/session/auth.h"
 
+enum { STREAMS_PER_MATCH = 4 }; /* a matching group costs as much as a walk over so many */
+
 struct readers {
+    const struct catalog_stream *first; /* of their topic */
     const struct roster **rosters;
     size_t count;
     size_t capacity;
@@ -115,6 +120,7 @@ static void readers_add(struct list_topics *self, const struct roster *roster,
     struct readers *readers = hash64_get(self->readers, first->log_group);
     if (readers == NULL) {
         readers = MEM_NEW(struct readers);
+        readers->first = first;
         (void) hash64_put(self->readers, first->log_group, readers); /* it was not in the table */
     }
     if (readers->count == 0 || readers->rosters[readers->count - 1] != roster) {
@@ -125,6 +131,9 @@ static void readers_add(struct list_topics *self, const struct roster *roster,
 
 static void readers_collect(struct list_topics *self)
 {
+    if (self->readers != NULL) {
+        return;
+    }
     self->readers = hash64_new();
     HASH_EACH (const struct roster, roster, catalog_rosters(self->catalog)->by_key) {
         bool is_wanted = roster_has_members(roster) &&
@@ -139,9 +148,7 @@ static void readers_collect(struct list_topics *self)
 
 static struct readers readers_of(struct list_topics *self, const struct listed_topic *topic)
 {
-    if (self->readers == NULL) {
-        readers_collect(self);
-    }
+    readers_collect(self);
     const struct readers *readers = hash64_get(self->readers, topic->first->log_group);
     return readers != NULL ? *readers : (struct readers){0};
 }
@@ -201,4 +208,84 @@ size_t list_topics_count_groups(struct list_topics *self, const struct listed_to
     size_t count = hash_count(names);
     hash_destroy(&names);
     return count;
+}
+
+/* --- the streams of a few groups --- */
+
+/* Stream names in no order; some may be repeated. */
+struct names {
+    struct span *all;
+    size_t count;
+    size_t capacity;
+};
+
+static void names_add(struct names *self, const struct catalog_stream *stream)
+{
+    MEM_GROW(self->all, self->count, self->capacity, 16);
+    self->all[self->count++] = stream->name;
+}
+
+/* Add the streams of the groups that begin with `prefix`, and the first streams of their topics.
+ * Returns false if there are too many. */
+static bool add_by_groups(const struct list_topics *self, struct span prefix, struct names *names)
+{
+    size_t left = catalog_stream_count(self->catalog) / STREAMS_PER_MATCH;
+    const struct group_set *set;
+    size_t cursor = 0;
+    while ((set = catalog_walk_group_sets(self->catalog, self->namespace_, &cursor)) != NULL) {
+        if (!span_begins_with(set->all[0]->name, prefix)) {
+            continue;
+        }
+        if (set->count > left) {
+            return false;
+        }
+        left -= set->count;
+        for (size_t i = 0; i < set->count; i++) {
+            const struct catalog_stream *stream =
+                catalog_find_log_group(self->catalog, set->all[i]->log_group);
+            names_add(names, stream);
+            names_add(names, list_topics_find(self, stream).first);
+        }
+    }
+    return true;
+}
+
+/* A member may read a topic in which its group has no position yet. */
+static void add_by_readers(struct list_topics *self, struct span prefix, struct names *names)
+{
+    readers_collect(self);
+    HASH64_EACH (const struct readers, readers, self->readers) {
+        for (size_t i = 0; i < readers->count; i++) {
+            if (span_begins_with(name_path_name(readers->rosters[i]->key), prefix)) {
+                names_add(names, readers->first);
+            }
+        }
+    }
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return span_compare(*(const struct span *) a, *(const struct span *) b);
+}
+
+const struct catalog_stream **list_topics_with_groups(struct list_topics *self, struct span after,
+                                                      struct span prefix)
+{
+    struct names names = {0};
+    if (prefix.size == 0 || !add_by_groups(self, prefix, &names)) {
+        mem_free(names.all);
+        return NULL;
+    }
+    add_by_readers(self, prefix, &names);
+    sort_items(names.all, names.count, sizeof(names.all[0]), by_name);
+    const struct catalog_stream **streams =
+        MEM_NEW_ARRAY(names.count + 1, const struct catalog_stream *);
+    for (size_t i = 0, count = 0; i < names.count; i++) {
+        if (span_compare(names.all[i], after) > 0) {
+            after = names.all[i];
+            streams[count++] = catalog_find_stream(self->catalog, self->namespace_, after);
+        }
+    }
+    mem_free(names.all);
+    return streams;
 }

@@ -36,6 +36,11 @@ const struct catalog_stream *list_topics_partition(const struct list_topics *sel
 struct span list_topics_next_group(struct list_topics *self, const struct listed_topic *topic,
                                    struct span after, struct span prefix);
 size_t list_topics_count_groups(struct list_topics *self, const struct listed_topic *topic);
+/* The streams after `after` under which a list with sums may show a group that begins with
+ * `prefix`, in order of name, and then NULL. Free the array. Returns NULL if so many groups match
+ * that a walk over all streams is cheaper. */
+const struct catalog_stream **list_topics_with_groups(struct list_topics *self, struct span after,
+                                                      struct span prefix);
 
 /* NULL: Kafka does not know the group. */
 const struct roster *list_topics_roster(const struct list_topics *self, struct span group);

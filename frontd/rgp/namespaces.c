@@ -40,8 +40,9 @@ static void count_all(struct finding *self)
     bool is_operator = (self->session->who.verbs & ACCESS_OPERATE) != 0;
     /* is listed even if it is empty */
     (void) use_of(self, is_operator ? span_of(NAME_NAMESPACE) : self->session->namespace_);
+    struct list_item_view *use = &self->other;
     WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
-        struct list_item_view *use = use_of(self, stream->namespace_);
+        use = span_equal(use->name, stream->namespace_) ? use : use_of(self, stream->namespace_);
         bool is_seen = auth_sees(self->session, stream->name);
         use->streams += is_seen;
         use->groups += is_seen ? stream->group_count : 0;

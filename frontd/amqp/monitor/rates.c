@@ -173,8 +173,11 @@ void stats_add(struct stats *self, const struct rates *rates, const struct catal
     struct sample to = history->count == SAMPLES ? history->samples[0] : last;
     struct sample from = history->count != 0 ? history->samples[history->count - 1] : last;
     uint64_t span_ms = to.at_ms - from.at_ms;
-    uint64_t age_ms = (max_u64(clock_real_us(), stream->created_us) - stream->created_us) / 1000;
-    if (history->count < SAMPLES && age_ms < (uint64_t) SAMPLES * ROUND_MS) {
+    uint64_t age_ms =
+        history->count < SAMPLES
+            ? (max_u64(clock_real_us(), stream->created_us) - stream->created_us) / 1000
+            : UINT64_MAX;
+    if (age_ms < (uint64_t) SAMPLES * ROUND_MS) {
         from = (struct sample){0}; /* the queue has just begun */
         span_ms = age_ms;
     }
@@ -182,7 +185,8 @@ void stats_add(struct stats *self, const struct rates *rates, const struct catal
     for (size_t i = 0; i < STAT_COUNT; i++) {
         double change = (double) to.values[i] - (double) from.values[i];
         self->values[i] += last.values[i];
-        if (change > 0 || i < STAT_PUBLISHED) { /* a new leader may count from a lower number */
+        /* a new leader may count from a lower number */
+        if (change > 0 || (change < 0 && i < STAT_PUBLISHED)) {
             self->rates[i] += change * 1000 / (double) max_u64(span_ms, SPAN_MS_MIN);
         }
     }

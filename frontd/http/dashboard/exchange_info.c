@@ -22,12 +22,15 @@ static void ask_for_page(struct web_call *call, const char *after)
 {
     const struct survey *self = call->ud;
     LOCAL_BUF(body);
+    LOCAL_BUF(room);
+    const char *source =
+        self->lists_exchanges ? NULL : exchange_show_bound_to(self->described->exchange, &room);
     web_ask(call, 0, BODY(LIST),
             VIEW_WRITE(&body, list,
                        WITH(kind, self->lists_exchanges ? RAILGUN__KIND__KIND_EXCHANGE
                                                         : RAILGUN__KIND__KIND_STREAM),
                        .after = span_or_empty(after), .routes = !self->lists_exchanges,
-                       .details = self->lists_exchanges));
+                       .details = self->lists_exchanges, .bound_to = span_or_empty(source)));
 }
 
 static void respond(struct web_call *call)
