@@ -8,6 +8,7 @@
 #include "common/base/str.h"
 #include "common/gateways/origins.h"
 #include "common/wire/batch.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -205,7 +206,7 @@ static void on_letters(struct errand *errand)
     struct range run;
     VIEW_EACH (dead_letter, letter, page.items) {
         bool is_found = !letter.has_dlq_stream && ranges_find(self->found, letter.dlq_offset, &run);
-        if (is_found) { /* after a restore, only the list shows that a copy is from this stream */
+        if (is_found) { /* only the list may show that a copy is from this stream */
             ranges_set(self->copies, letter.dlq_offset, letter.dlq_offset, 0);
         }
         if (is_found || (is_by_offsets && ranges_find(self->chosen, letter.offset, &run))) {
@@ -251,19 +252,33 @@ static uint64_t original_of(const struct removal *self, const struct batch_recor
     return is_ours ? offset : 0;
 }
 
-/* An earlier stream may have had this name. But the ID of a copy begins with that of its stream. */
-static bool has_our_id(const struct removal *self, const struct batch_record *copy)
+/* Is this copy of the record at `original` from our stream, not from an earlier one of that name?
+ * The ID of a copy begins with that of its stream. But a stream gets a new ID when it is restored,
+ * repaired, or promoted from a mirror. An erasure then takes each copy that may be from before. */
+static bool is_from_our_stream(const struct removal *self, const struct batch_record *copy,
+                               uint64_t original)
 {
-    return span_begins_with(copy->id, span_of(UUID_TEXT(&self->stream_id)));
+    if (span_begins_with(copy->id, span_of(UUID_TEXT(&self->stream_id)))) {
+        return true;
+    }
+    const struct catalog_stream *stream =
+        session_stream(self->errand.session, buf_span(&self->stream));
+    if (!self->is_for_erasure || self->is_gone || stream == NULL) {
+        return false;
+    }
+    /* A repaired stream uses offsets again, so an offset does not identify an older copy. */
+    bool is_repaired =
+        !span_equal(uuid_span(&stream->id), catalog_stream_view(stream->message).stream_id);
+    return original < stream_spec_view(stream->spec).restored_end ||
+           (is_repaired && request_of(self).ranges.count == 0);
 }
 
-/* Is it a copy from our stream by a group that has since been deleted, or that now has another
- * dead-letter stream? No group's turn would find such a copy. */
-static bool is_orphan(const struct removal *self, const struct batch_record *copy, struct span by)
+/* Has the group that made a copy since been deleted, or got another dead-letter stream? No group's
+ * turn would find such a copy. */
+static bool is_orphan(const struct removal *self, struct span by)
 {
     const struct catalog_group *group = self->is_gone ? NULL : find_group(self, by);
-    return has_our_id(self, copy) &&
-           (group == NULL || !span_equal(dlq_of(group), buf_span(&self->dlq)));
+    return group == NULL || !span_equal(dlq_of(group), buf_span(&self->dlq));
 }
 
 /* The whole dead-letter stream is searched. */
@@ -296,14 +311,14 @@ static void on_copies(struct errand *errand)
             continue;
         }
         if (former_turn(self).size != 0 || !span_equal(group, buf_span(&self->group))) {
-            if (is_orphan(self, &copy, group)) {
+            if (is_from_our_stream(self, &copy, original) && is_orphan(self, group)) {
                 ranges_set(self->copies, at, at, 0);
             }
             continue;
         }
         ranges_set(self->originals, original, original, 0);
         ranges_set(self->found, at, at, 0);
-        if (has_our_id(self, &copy)) {
+        if (is_from_our_stream(self, &copy, original)) {
             ranges_set(self->copies, at, at, 0);
         }
     }

@@ -166,6 +166,22 @@ def test_dead_letters_go_from_a_stream_that_no_group_names_any_more(node: Node) 
         assert payloads(node, dlq) == ["ann", "bob", "cy"]
 
 
+def test_dead_letters_from_before_a_restore_go_although_no_group_lists_them(node: Node) -> None:
+    for stream in "saved", "saved-other":
+        ctl(node, f"stream ensure {stream}")
+        publish(node, stream, "ann", "bob", "cy")
+        reject_all(node, stream, "saved-dead", 3)
+    ctl(node, "dlq drop saved g 1-3")
+    ctl(node, f"stream backup saved {node.dir}/saved.tar")
+    ctl(node, "stream delete saved --yes saved")
+    ctl(node, f"stream restore {node.dir}/saved.tar")
+    erase(node, "saved", "--key ann")
+    assert payloads(node, "saved-dead") == ["bob", "cy", "ann", "bob", "cy"]
+    ctl(node, "group delete saved g --yes g")
+    erase(node, "saved", "--offsets 2")
+    assert payloads(node, "saved-dead") == ["cy", "ann", "bob", "cy"]
+
+
 def test_the_bytes_of_a_deleted_groups_dead_letters_are_destroyed(node: Node) -> None:
     mark = "q7Zx0vKp3mWc9RtY"
     ctl(node, "stream ensure marked")

@@ -114,6 +114,23 @@ def test_a_store_that_is_set_during_an_erasure_keeps_no_record_in_a_chunk(_: Nod
         assert node.adminctl("read", "s").split() == [kept]
 
 
+def test_a_dead_letter_from_before_a_repair_goes_although_no_group_lists_it(_: Node) -> None:
+    with Node("--port", "0") as node:
+        publish(node, "s", "ann")
+        kept = publish(node, "s", "bob")
+        ctl(node, "group ensure s g --dlq dead")
+        ctl(node, "consume s --group g --reject --count 2")
+        wait_for(lambda: len(node.adminctl("read", "dead").split()) == 2)
+        ctl(node, "dlq drop s g 1-2")
+        ctl(node, "down")
+        ctl(node, f"node restored {node.dir}")
+        node.up()
+        ctl(node, "stream repair --all --accept-loss")
+        ctl(node, "cluster resume")
+        ctl(node, "stream erase s --key ann --yes s")
+        assert node.adminctl("read", "dead").split() == [kept]
+
+
 def test_objects_of_a_history_that_was_given_up_are_deleted(_: Node) -> None:
     with Node("--port", "0") as node:
         store = node.dir / "store"
