@@ -58,7 +58,7 @@ def temporary_cluster(adminctl: str, size: int) -> Iterator[Cluster]:
 
 def native(cluster: Cluster) -> None:
     for stream, records, publishing, works in (
-            ("small", "-n 40000 --size 60 --batch 200", "--ids", ("consume", "read", "commit -g c")),
+            ("small", "-n 40000 --size 60 --batch 90", "--ids", ("consume", "read", "commit -g c")),
             ("large", "-n 15000 --size 3000 --batch 30", "", ("consume --members 3", "read")),
             ("spread", "-n 20000 --size 300 --batch 4 --streams 20", "", ("consume",)),
             ("lone", "-n 1500 --size 250 --batch 1", "--inflight 1", ("consume --inflight 1",)),

@@ -155,8 +155,8 @@ static void set_priority(const struct workers_options *options)
     }
     if (options->is_idle) {
         (void) pthread_setschedparam(pthread_self(), SCHED_IDLE, &(struct sched_param){0});
-        /* That policy implies the idle class for the disk, too. A busy disk puts such a read off for
-         * seconds, and the loop would wait as well if it read the same page. */
+        /* That policy implies the idle class for the disk, too. A busy disk puts such a read off
+         * for seconds, and the loop would wait as well if it read the same page. */
         (void) syscall(SYS_ioprio_set, IO_OF_THREAD, 0, IO_LOW);
     }
 }

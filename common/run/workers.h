@@ -43,8 +43,8 @@ struct workers_options {
     const char *name;   /* borrowed; at most 12 letters. The threads are NAME-1, NAME-2 and so on */
     unsigned count;     /* of threads, at most WORKERS_MAX */
     bool is_background; /* they have a low priority, so the loop should not wait for them */
-    /* They run only on an idle core, and lose it to any thread that wakes. So their work should take
-     * no lock that the loop needs, not even that of the allocator. */
+    /* They run only on an idle core, and lose it to any thread that wakes. So their work should
+     * take no lock that the loop needs, not even that of the allocator. */
     bool is_idle;
     struct loop *loop; /* NULL: no work has `done` */
 };

@@ -38,8 +38,8 @@ int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max,
 int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
                       uint64_t *ret_corrupt_last);
 
-/* Another thread's scan shares the disk with the publishers, so the limit holds for it, too. Returns
- * how many bytes the scan may read now; or 0: it must wait, as after ERR_AGAIN above. */
+/* Another thread's scan shares the disk with the publishers, so the limit holds for it, too.
+ * Returns how many bytes the scan may read now; or 0: it must wait, as after ERR_AGAIN above. */
 uint64_t read_rate_allow_scan(struct stream *stream);
 /* That scan has read so many bytes. */
 void read_rate_note_scan(const struct stream *stream, uint64_t bytes);

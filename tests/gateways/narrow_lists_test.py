@@ -2,6 +2,7 @@
 
 import json
 from typing import Any
+from unittest import mock
 
 from amqp_monitor_test import channel_of
 from gateway_node import Node, main, wait_for
@@ -42,13 +43,15 @@ def test_a_list_has_only_the_bindings_from_one_exchange(node: Node) -> None:
 
 
 def test_an_exchange_with_any_name_shows_its_destinations(node: Node) -> None:
-    with channel_of(node, "odd") as channel:
+    # Without this check, pika also sends names that are bytes.
+    with channel_of(node, "odd") as channel, mock.patch("pika.validators.require_string"):
         for n, name in enumerate(("grüße an alle", b"caf\xe9", b"a\0b")):
             channel.exchange_declare(name)
             channel.queue_declare(f"q{n}", durable=True)
             channel.queue_bind(f"q{n}", name, "k")
-    names = [each["name"] for each in json.loads(node.adminctl("-N", "odd", "es", "ls", "--json"))]
-    found = [json.loads(node.adminctl("-N", "odd", "es", "info", name, "--json"))
+    listed = json.loads(node.adminctl("-N", "odd", "es", "ls", "--output=json"))
+    names = [each["name"] for each in listed]
+    found = [json.loads(node.adminctl("-N", "odd", "es", "info", name, "--output=json"))
              for name in names if name]
     assert sorted(each["destination"] for info in found
                   for each in info.get("destinations", [])) == ["q0", "q1", "q2"]
