@@ -332,8 +332,10 @@ static bool recent_is_over(struct erase_round *self)
 {
     int error = self->logd->lacks_store ? 0 : sweeper_erase_error(lag_sweeper(self->logd->lag));
     if (error == ERR_AGAIN && self->sweep_again_ms == 0) {
+        /* The sweep's duration may include an outage of the store, or a suspended process. */
+        uint64_t pause_ms = (now_ms(self) - self->swept_ms) * RETRY_SLOWDOWN;
         self->sweep_again_ms =
-            now_ms(self) + RETRY_MS + (now_ms(self) - self->swept_ms) * RETRY_SLOWDOWN;
+            now_ms(self) + RETRY_MS + min_u64(pause_ms, erase_pause_ms(self->logd));
     } else if (error == ERR_AGAIN && now_ms(self) >= self->sweep_again_ms) {
         recent_begin(self);
     }

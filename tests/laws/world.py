@@ -149,10 +149,11 @@ class World:
         def check() -> None:
             for node in self.nodes:
                 node.get("health")
-                reasons = {each["kind"] for each in node.get("cluster")["health"]["reasons"]}
+                found = node.get("cluster")["health"]["reasons"]
+                reasons = {each["kind"] for each in found}
                 reasons -= {"store_behind", "store_down", "disk_slow", "disk_full", "push_lost"}
                 reasons.discard("seal_behind")  # days may pass while the disk is full
-                expect(reasons <= self.ailments, f"the cluster's health has {sorted(reasons)}")
+                expect(reasons <= self.ailments, f"the cluster's health has {found}")
 
         eventually(check)
 
