@@ -22,7 +22,7 @@ from .nodes import Node
 from .scanner import Find, numbers_in
 from .verdict import Broken, Law, Unsure, eventually, expect, require
 from .views import Record, see_timers
-from .world import World
+from .world import DAY_S, World
 
 ERASE_WITHIN = "20s"  # so rounds are 2 s apart
 KILLS = 8
@@ -379,3 +379,30 @@ def play(way: str, world: World) -> None:
         maintenance.restore_from_store(world)
         erasure.check_records(world.node)  # that may download objects
         erasure.judge()
+
+
+def outlast_an_outage(world: World) -> None:
+    """The store does not answer for a day, just when the node sweeps its objects."""
+    node = world.node
+    # While this damaged object of another disk is there, the node repeats its sweep.
+    now_us = int(world.machine.now_ms()) * 1000
+    damaged = world.store / "r" / ("ab" * 16) / f"{now_us:016x}-{0:016x}.rgr"
+
+    def check_disk() -> None:
+        expect(node.metrics()["erase_rounds_total"] > 0, "the disk is not cleaned")
+
+    with world.checking(Law.ERASED, "an outage of the store"):
+        damaged.parent.mkdir(parents=True)
+        damaged.write_text("damaged")
+        node.insist("stream", "ensure", "people")
+        node.insist("pub", "people", "record", "--key", "ann")
+        node.insist("stream", "erase", "people", "--key", "ann", "--yes", "people")
+        eventually(check_disk)
+        with node.paused("tierd"):
+            time.sleep(3)  # the next sweep begins
+            world.machine.skip(DAY_S)
+            time.sleep(1)
+        time.sleep(3)  # the sweep fails
+        damaged.unlink(missing_ok=True)
+        world.machine.skip(120)  # more than a tenth of erase_within
+        succeed(node, "erasure", "status", "--wait", "--timeout", "40s")

@@ -86,4 +86,5 @@ def rounds_of(seed: int, only: str = "") -> list[Round]:
         rounds.append(Round(f"kept-drain-{limit}", setup, partial(limits.drain, limit)))
     for way in erasures.WAYS:
         rounds.append(Round(f"erase-{way}", Setup(3, True, False), partial(erasures.play, way)))
+    rounds.append(Round("erase-outage", Setup(1, True, False), erasures.outlast_an_outage))
     return rounds

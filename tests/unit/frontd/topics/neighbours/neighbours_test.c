@@ -7,6 +7,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/es.h"
 #include "frontd/base/request.h"
+#include "frontd/session/audit.h"
 #include "tests/lib/test.h"
 
 enum { SIDES = 2 };
@@ -137,6 +138,8 @@ static void side_open(unsigned at, uint64_t window_bytes)
     struct neighbours_events events = {
         .on_up = on_neighbour_up, .on_lost = on_lost, .on_room = on_room, .ud = self};
     self->frontd.topics_owner = owner_new(self->frontd.loop);
+    self->frontd.owner = self->frontd.topics_owner;
+    self->frontd.audit = audit_log_new(&self->frontd);
     self->neighbours = neighbours_new(self->frontd.topics_owner, &self->frontd, &events);
 }
 
