@@ -3,8 +3,8 @@
 # second build uses the recorded profile. The client library is not tuned.
 .PHONY: tuned
 
-# With TUNED=0, the archive and the packages get the programs of the plain release build. So they
-# do with clang, and in a target that sets CANNOT_TUNE.
+# The archive and the packages get the programs of the plain release build if TUNED is 0, if the
+# compiler is clang, or if their target sets CANNOT_TUNE.
 TUNED          = 1
 IS_TUNED       = $(if $(CANNOT_TUNE)$(findstring clang,$(CC)),,$(filter 1,$(TUNED)))
 SHIPPED_TARGET = $(if $(IS_TUNED),tuned,programs)
@@ -25,7 +25,7 @@ COMPILE = $(CC) "-fdebug-prefix-map=$$PWD=." $(STAGE_$(STAGE)) -dumpbase $(@:$(B
 LDFLAGS_ALL += $(STAGE_$(STAGE)) '-fdebug-prefix-map=$(CURDIR)=.'
 $(foreach d,$(ARCHIVES) $(PROGRAMS) $(SOURCES:%=copier/%),$(call objects,$(d)) $(call modules,$(d))) $(PB_OBJ): \
     mk/tuned.mk $(if $(filter tuned,$(STAGE)),$(PROFILE)/recorded)
-# LTO would part a file that WEB_FILE embeds from the code that uses the file.
+# With LTO, a file that WEB_FILE embeds could land in another partition than the code that uses it.
 $(EMBEDDING): private CFLAGS_ALL += -fno-lto
 $(B)/mk/dist/old_glibc.o: private CFLAGS_ALL += -fno-lto
 endif

@@ -57,8 +57,8 @@ void workers_destroy(struct workers **self);
 void workers_add(struct workers *self, struct work *work);
 /* Has `run` returned? Then workers_finish does not wait. */
 bool workers_has_run(struct workers *self, const struct work *work);
-/* Take the work back when it has run: wait for it, or run it here if it has not begun. `done` is not
- * called. Does nothing if the pool does not have the work. */
+/* Take the work back when it has run: wait for it, or run it here if it has not begun. `done` is
+ * not called. Does nothing if the pool does not have the work. */
 void workers_finish(struct workers *self, struct work *work);
 /* The same, but work that has not begun does not run. */
 void workers_cancel(struct workers *self, struct work *work);

@@ -7,7 +7,8 @@
  * After a temporary refusal, only the refused request pauses. A refused change *blocks* the later
  * requests of its client. If such a request was sent already and succeeds, the change has been
  * overtaken, and is not repeated. A change with REPEAT_ALONE blocks from the start, and so
- * does a change of the catalogue as soon as its client asks for another change of the same object. */
+ * does a change of the catalogue as soon as its client asks for another change of the same
+ * object. */
 #include "frontd/base/line.h"
 
 #include "common/base/err.h"

@@ -206,7 +206,7 @@ static void on_letters(struct errand *errand)
     struct range run;
     VIEW_EACH (dead_letter, letter, page.items) {
         bool is_found = !letter.has_dlq_stream && ranges_find(self->found, letter.dlq_offset, &run);
-        if (is_found) { /* only the list may show that a copy is from this stream */
+        if (is_found) { /* the list proves that the copy is from this stream */
             ranges_set(self->copies, letter.dlq_offset, letter.dlq_offset, 0);
         }
         if (is_found || (is_by_offsets && ranges_find(self->chosen, letter.offset, &run))) {
